@@ -64,7 +64,7 @@ package struct Overview: ParsableArguments {
         if parts.contains(.machines), docs != nil { _ = try ControlGroup(.cpu(share: 1)) }
         var report = FindingReport(
             title: "Overview", subtitle: try Machine(testbed: testbed).description(drivers), sections: [],
-            notes: [BlockDevice.note(for: testbed.directory)] + drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
+            notes: [BlockDevice.note(for: testbed.directory)] + drivers.map { "\($0.name): \($0.guaranteeNote) \($0.recovery)" })
         let start = Clock.now()
         var measured: Set<Part> = []
         for part in parts.distinct {

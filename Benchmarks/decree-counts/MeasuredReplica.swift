@@ -54,7 +54,7 @@ final class MeasuredReplica {
     func write(of entries: [SlottedEntry]) -> LedgerWrite {
         writeNumber += 1
         let chosen = entries[0].slot.rawValue - 1
-        let isDue = chosen - chosenWritten >= UInt64(Settings().chosenLagSlotsMax)
+        let isDue = chosen - chosenWritten >= UInt64(Settings().chosenIndexLagSlotsMax)
         if isDue { chosenWritten = chosen }
         return LedgerWrite(number: writeNumber, entries: entries, chosenUpTo: isDue ? Slot(chosen) : nil)
     }

@@ -18,7 +18,7 @@ final class BlockDeviceTests {
         try? FileManager.default.removeItem(atPath: disk)
     }
 
-    @Test func aDiskGivesItsBytesAndIOsForEachOperation() throws {
+    @Test func diskReportsBytesAndIOsPerOperation() throws {
         let expected: [String: Double] = [
             "written per operation": 4096, "disk reads per operation": 0.5, "disk writes per operation": 2,
             "disk flushes per operation": 0.1,
@@ -37,7 +37,7 @@ final class BlockDeviceTests {
         #expect(BlockDevice(folder: disk) == nil)
     }
 
-    @Test func aFileSystemWithoutADeviceIsUnknown() {
+    @Test func fileSystemWithoutDeviceHasNoIOStatistics() {
         #expect(BlockDevice(holding: "/proc") == nil)
         #expect(BlockDevice.note(for: "/proc").contains("are unknown"))
     }

@@ -22,7 +22,7 @@ final class FileDamageTests {
         try? FileManager.default.removeItem(atPath: root)
     }
 
-    @Test func eachFileWithTheValueIsATargetOnce() throws {
+    @Test func damageTargetsListEachFileContainingTheValueOnce() throws {
         #expect(try FileDamage.targets(holding: new, in: data).map(\.name) == ["log", "table"])
     }
 
@@ -48,12 +48,12 @@ final class FileDamageTests {
         #expect(try !done.isOnDisk())
     }
 
-    @Test func blindDamageHitsTheFileThatChangedMost() throws {
-        #expect(try FileDamage.blindTarget(in: data, former: former).name == "log")
+    @Test func fallbackDamageTargetIsTheMostChangedFile() throws {
+        #expect(try FileDamage.fallbackTarget(in: data, former: former).name == "log")
     }
 
-    @Test func blindDamageFailsIfNoFileChanged() {
-        #expect(throws: BenchFailure.self) { try FileDamage.blindTarget(in: self.data, former: self.data) }
+    @Test func fallbackDamageTargetFailsIfNoFileChanged() {
+        #expect(throws: BenchFailure.self) { try FileDamage.fallbackTarget(in: self.data, former: self.data) }
     }
 
     @discardableResult

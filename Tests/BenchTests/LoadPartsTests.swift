@@ -58,14 +58,14 @@ struct LoadPartsTests {
             schedule.advance()
         }
         #expect(times == [1000, 2000, 3000])
-        #expect(schedule.due(until: 11_000) == 7)
-        #expect(schedule.due(until: 0) == 0)
+        #expect(schedule.unsentCount(until: 11_000) == 7)
+        #expect(schedule.unsentCount(until: 0) == 0)
     }
 
     @Test("Latency counts from when an operation should have been sent")
     func latencyCountsFromIntendedSendTime() throws {
         var recorder = Recorder(now: 0, warmUp: 1, seconds: 2, interval: 1)
-        recorder.succeed(.write, intended: Self.second, at: Self.second + 500_000_000)
+        recorder.recordSuccess(.write, dueAt: Self.second, at: Self.second + 500_000_000)
         let operation = try #require(recorder.result(unsent: 0, cpu: 0, now: 3 * Self.second).operations.first)
         #expect(operation.count == 1)
         #expect(abs(operation.latency.p50 - 500_000) < 1000)
@@ -74,9 +74,9 @@ struct LoadPartsTests {
     @Test("What is answered while it warms up, or sent after the end, does not count")
     func operationsOutsideMeasuredWindowAreIgnored() {
         var recorder = Recorder(now: 0, warmUp: 1, seconds: 2, interval: 1)
-        recorder.succeed(.write, intended: 0, at: Self.second - 1)
-        recorder.succeed(.write, intended: 3 * Self.second, at: 3 * Self.second)
-        recorder.fail("BUSY", at: Self.second - 1)
+        recorder.recordSuccess(.write, dueAt: 0, at: Self.second - 1)
+        recorder.recordSuccess(.write, dueAt: 3 * Self.second, at: 3 * Self.second)
+        recorder.recordFailure("BUSY", at: Self.second - 1)
         let result = recorder.result(unsent: 0, cpu: 0, now: 3 * Self.second)
         #expect(result.operations.isEmpty)
         #expect(result.errors.isEmpty)
@@ -85,8 +85,8 @@ struct LoadPartsTests {
     @Test("An answer behind the end counts for latency, not for throughput")
     func lateReplyCountsForLatencyButNotThroughput() throws {
         var recorder = Recorder(now: 0, warmUp: 0, seconds: 1, interval: 1)
-        recorder.succeed(.write, intended: 0, at: 1)
-        recorder.succeed(.write, intended: Self.second - 1, at: 3 * Self.second)
+        recorder.recordSuccess(.write, dueAt: 0, at: 1)
+        recorder.recordSuccess(.write, dueAt: Self.second - 1, at: 3 * Self.second)
         let operation = try #require(recorder.result(unsent: 0, cpu: 0, now: Self.second).operations.first)
         #expect(operation.count == 1)
         #expect(operation.latency.max > 1_900_000)
@@ -95,7 +95,7 @@ struct LoadPartsTests {
     @Test("The longest time without a success is found, at the end too")
     func longestGapsWithoutSuccessAreFound() {
         var recorder = Recorder(now: 0, warmUp: 0, seconds: 10, interval: 1)
-        for second in [1, 2, 6] as [UInt64] { recorder.succeed(.write, intended: 0, at: second * Self.second) }
+        for second in [1, 2, 6] as [UInt64] { recorder.recordSuccess(.write, dueAt: 0, at: second * Self.second) }
         let gaps = recorder.result(unsent: 0, cpu: 0, now: 10 * Self.second).gaps
         #expect(gaps.prefix(2).map(\.at) == [2, 6])
         #expect(gaps.prefix(2).map(\.seconds) == [4, 4])
@@ -104,10 +104,10 @@ struct LoadPartsTests {
     @Test("Each interval has its own figures, an empty one zeros")
     func timelineHasPointForEachIntervalEvenIfEmpty() {
         var recorder = Recorder(now: 0, warmUp: 0, seconds: 3, interval: 1)
-        recorder.succeed(.read, intended: 0, at: 1)
-        recorder.fail("BUSY", at: 2)
-        #expect(recorder.roll(Self.second - 1) == nil)
-        _ = recorder.roll(2 * Self.second)
+        recorder.recordSuccess(.read, dueAt: 0, at: 1)
+        recorder.recordFailure("BUSY", at: 2)
+        #expect(recorder.closeElapsedIntervals(Self.second - 1) == nil)
+        _ = recorder.closeElapsedIntervals(2 * Self.second)
         let points = recorder.result(unsent: 0, cpu: 0, now: 2 * Self.second).timeline
         #expect(points.map(\.perSecond) == [1, 0])
         #expect(points.map(\.errorsPerSecond) == [1, 0])
@@ -122,10 +122,10 @@ struct LoadPartsTests {
         keys.acknowledge(first.key, first.number)
         let second = keys.attempt(of: 0, &random)
         #expect(keys.bounds[0] == .init(acknowledged: 1, attempted: 2))
-        keys.refuse(second.key)
+        keys.revertAttempt(second.key)
         #expect(keys.bounds[0] == .init(acknowledged: 1, attempted: 1))
         let third = keys.attempt(of: 0, &random)
-        keys.giveUp(third.key, of: 0)
+        keys.replaceKey(third.key, of: 0)
         #expect(keys.bounds[0] == .init(acknowledged: 1, attempted: 2))
         #expect(keys.attempt(of: 0, &random).key == 1)
         let values = CheckedValues(size: 20)

@@ -30,7 +30,7 @@ final class OverviewTests {
     }
 
     @Test("A page keeps its own text, and gets ratios of medians however often it is written")
-    func pageKeepsItsTextAndGetsRatiosOfMedians() throws {
+    func publishingInsertsMedianRatiosAndKeepsSurroundingText() throws {
         let rates: [(String, Double)] = [("Decree", 100), ("Decree", 900), ("Decree", 300), ("Valkey", 200), ("etcd", 0)]
         for _ in 0..<2 { try publish("writes", "set", rates.map { ($0, Figure("throughput", $1, .perSecond)) }) }
         let expected: String = """
@@ -83,7 +83,7 @@ final class OverviewTests {
     }
 
     @Test("An unfinished run says which figures are not its own")
-    func unfinishedRunNamesFiguresFromAnotherRun() throws {
+    func partialRunMarksFiguresKeptFromEarlierRun() throws {
         try publish(.empty, parts: Overview.Part.allCases.filter { $0 != .steady })
         #expect(try read("docs/performance.md").contains("from another run: `steady`."))
     }
@@ -108,7 +108,7 @@ final class OverviewTests {
     }
 
     @Test("A part by itself rewrites only its own block, which names its errors")
-    func singlePartRewritesOnlyItsOwnBlock() throws {
+    func runOfOneBenchmarkRewritesOnlyItsDocsBlock() throws {
         let figures = [("Decree", Figure("p99", 2000, .microseconds))]
         try publish("memory", "large-get", figures, errors: ["BUSY": 7], parts: [.memory])
         let pages = try read("README.md") + read("docs/performance.md")
@@ -136,7 +136,7 @@ final class OverviewTests {
     }
 
     @Test("One round has no median, and Decree is held against etcd with the same timers")
-    func singleRoundHasNoMedianAndUsesEtcdWithSameTimers() throws {
+    func singleRoundShowsNoMedianAndComparesToEtcdWithSameTimers() throws {
         let outages = [("Decree", 0.1), ("etcd", 1), ("etcd, Decree's timers", 0.4)]
         try publish("recovery", "leader", outages.map { ($0, Figure("outage", $1, .seconds)) })
         #expect(try !read("docs/plots/recovery.svg").contains("median"))

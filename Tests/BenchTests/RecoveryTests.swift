@@ -24,10 +24,10 @@ struct RecoveryTests {
     }
 
     @Test(arguments: [(100, 0.001, false), (80, 0.001, true), (100, 0.5, true)])
-    func aSystemThatFallsBehindIsOverloaded(writes: Int, seconds: Double, isOverloaded: Bool) throws {
+    func lowThroughputOrHighLatencyGivesOverloadWarning(writes: Int, seconds: Double, isOverloaded: Bool) throws {
         var recorder = Recorder(now: 0, warmUp: 0, seconds: 1, interval: 1)
-        for _ in 0..<writes { recorder.succeed(.write, intended: 0, at: Clock.nanoseconds(seconds)) }
-        let point = recorder.roll(Clock.second)
+        for _ in 0..<writes { recorder.recordSuccess(.write, dueAt: 0, at: Clock.nanoseconds(seconds)) }
+        let point = recorder.closeElapsedIntervals(Clock.second)
         #expect((Overload.warning(in: [try #require(point)], rate: 100, roundTrip: 0) != nil) == isOverloaded)
     }
 }

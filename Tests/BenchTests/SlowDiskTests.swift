@@ -36,7 +36,7 @@ struct SlowDiskTests {
     }
 
     @Test("Syncs wait concurrently, and a killed process holds up no other", .enabled(if: canDelay))
-    func syncsWaitConcurrentlyAndKilledProcessBlocksNone() throws {
+    func delayedSyncsOverlapAndKilledProcessBlocksNoOther() throws {
         let disk = try slowDisk(milliseconds: 1000)
         let processes: [ChildProcess] = try (0..<4).map { _ in try launch(["sync"] + Array(repeating: file, count: 100), on: disk) }
         defer { for process in processes { process.killAndWait() } }

@@ -11,7 +11,7 @@ struct TimeOptionTests {
     @Test(arguments: ["", "soon", "-1", "nan", "inf", "999999d"])
     func invalidTimeOptionIsRefused(text: String) { #expect(throws: ValidationError.self) { try TimeOption.seconds(text) } }
 
-    @Test func eachBenchmarkTakesUnits() throws {
+    @Test func timeOptionsOfEachBenchmarkAcceptUnits() throws {
         func words(_ names: String...) -> [String] { names.map { "--\($0)=2s" } }
         _ = try Comparison.parse(words("seconds"))
         _ = try Overview.parse(words("seconds"))

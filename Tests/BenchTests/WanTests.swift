@@ -46,7 +46,7 @@ struct WanTests {
         let distribution = try #require(result.operations.first?.distribution)
         // Histograms have a precision of one thousandth.
         #expect(distribution.allSatisfy { $0.microseconds >= 9_990 })
-        #expect(report.late.count >= 2 * result.count)
+        #expect(report.lateness.count >= 2 * result.count)
         #expect(report.lost == 0)
     }
 

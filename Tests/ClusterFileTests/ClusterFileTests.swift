@@ -37,9 +37,9 @@ import Testing
         let cluster = try ClusterFile.parse(
             Self.good.replacing("http: 127.0.0.1:7202", with: "http: 127.0.0.1:7202, listen: \(text)"), file: "cluster.yaml")
         let (first, second) = (cluster.nodes[0], cluster.nodes[1])
-        #expect(first.listening(for: first.peer) == first.peer)
+        #expect(first.listenAddress(for: first.peer) == first.peer)
         #expect(second.peer == Address(host: "127.0.0.1", port: 7102))
-        #expect(second.listening(for: second.peer) == Address(host: host, port: 7102))
+        #expect(second.listenAddress(for: second.peer) == Address(host: host, port: 7102))
     }
 
     @Test func nodeIDIsItsPositionInFile() throws {
@@ -101,10 +101,10 @@ import Testing
         #expect(try encryption("") == nil)
         #expect(
             try encryption("tls: certificates\n")
-                == EncryptionSettings(folder: "certificates", acceptsPlain: false, clientsNeedCertificates: false))
+                == EncryptionSettings(folder: "certificates", acceptsPlaintext: false, clientsNeedCertificates: false))
         #expect(
             try encryption("tls: { certificates: /c, plain: accept, clients: certified }\n")
-                == EncryptionSettings(folder: "/c", acceptsPlain: true, clientsNeedCertificates: true))
+                == EncryptionSettings(folder: "/c", acceptsPlaintext: true, clientsNeedCertificates: true))
         #expect(throws: ConfigurationProblem.self) { try encryption("tls: { plain: accept }\n") }
     }
 
@@ -218,7 +218,7 @@ import Testing
             "cluster.yaml:6: limits.keys: is not known here: the fields are key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes"
         ),
     ])
-    func aMistakeGivesOneClearLine(replaced: String, by replacement: String, line: String) throws {
+    func invalidFieldGivesOneLineErrorWithItsLocation(replaced: String, by replacement: String, line: String) throws {
         let start = try #require(Self.good.range(of: replaced), "'\(replaced)' stands in the good file")
         let text = Self.good.replacingCharacters(in: start, with: replacement)
         expect(text, gives: line)
@@ -313,7 +313,7 @@ import Testing
     }
 
     @Test(arguments: ["", "nodes: [dc1, dc2], ", "nodes: [dc1, dc2, dc3], ", "replicas: 3, "])
-    func aWitnessIsOneOfTheReplicas(placement: String) throws {
+    func witnessCountsAsOneOfTheShardsReplicas(placement: String) throws {
         let cluster = try ClusterFile.parse(Self.good.replacing("leader: dc1", with: placement + "witnesses: [dc3]"), file: "cluster.yaml")
         #expect(cluster.nodes(of: cluster.shards[0]).map(\.rawValue) == [1, 2, 3])
         #expect(cluster.shards.map(\.witnesses) == [[NodeID(rawValue: 3)], []])

@@ -28,7 +28,7 @@ import Testing
         #expect(!"\(rows.values)".contains("secret"))
     }
 
-    @Test func anEditOfAnOldFileChangesOnlyItsOwnRows() {
+    @Test func editOfOutdatedFileChangesOnlyEditedRowsOfMap() {
         let old = ClusterRows(text: file() + "staleness: 1s")
         let edited = ClusterRows(text: file() + "reads: quorum")
         let map = ClusterRows(text: file(halves, datacenters: "ABCD", "staleness: 1s"))
@@ -53,7 +53,7 @@ import Testing
         #expect(try parse(file(["s: { keys: 'a..b' }"])).blocker(to: split)?.contains("first write 'a*'") == true)
     }
 
-    @Test func aSplitWithinAFamilyIsRefused() throws {
+    @Test func splitInsideKeyFamilyIsRefused() throws {
         func split(at key: String) throws {
             _ = try parse(file(["s: { keys: 'a..\(key)' }", "t: { keys: '\(key)..b', from: s }"], "family-delimiter: '::'"))
         }

@@ -31,7 +31,7 @@ import Testing
         #expect(["a", "e", "z"].map { moved.ordinal(owning: Array($0.utf8)) } == [0, 2, 2])
     }
 
-    @Test func anyLaterMapIsAcceptedAndNoEarlierOne() throws {
+    @Test func shardMapCanAdvanceToAnyLaterStageButNotGoBack() throws {
         let maps = try [Self.whole, Self.split, Self.merged, Self.splitAgain, Self.removed, Self.boundaryMoved].map(cluster)
         for (index, map) in maps.enumerated() {
             for later in maps.dropFirst(index + 1) {

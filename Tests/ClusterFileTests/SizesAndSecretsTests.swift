@@ -51,7 +51,7 @@ import Testing
         #expect(Quantity.time("90", in: .milliseconds, defaultUnit: .seconds) == 90_000)
     }
 
-    @Test func theMapHasOnlySizesAndTimesThatEarlierReleasesRead() throws {
+    @Test func mapStoresSizesAndTimesInBackwardCompatibleForm() throws {
         let new = try file("request-timeout: 1.5s\nstaleness: 2m\nlimits: { cache-bytes: 1.5Gi, key-bytes: 1Ki }")
         #expect(new.rows.values["settings/request-timeout"] == "1500ms")
         #expect(new.rows.values["settings/staleness"] == "2m")
@@ -65,20 +65,20 @@ import Testing
     ])
     func publicTextHasSameUsersWithoutPlainPasswords(users: String) throws {
         let own = try file(users)
-        let shown = try ParsedFile(text: own.publicText(with: own.rows))
+        let shown = try ParsedFile(text: own.redactedText(with: own.rows))
         #expect(own.hasSecrets)
         #expect(!shown.text.contains("sesame"))
-        #expect(shown.hasAccess(of: own))
+        #expect(shown.hasSameAccessSettings(of: own))
         #expect(shown.rows == own.rows)
     }
 
     @Test func aFileWithoutSecretsIsShownAsItIs() throws {
         let own = try file("# a comment\nusers: |\n  user a on password-env=A")
         #expect(!own.hasSecrets)
-        #expect(own.publicText(with: own.rows) == own.text)
+        #expect(own.redactedText(with: own.rows) == own.text)
     }
 
-    @Test func differentPasswordCountsAsDifferentAccess() throws {
-        #expect(try !file("users: |\n  user a on >x").hasAccess(of: file("users: |\n  user a on >y")))
+    @Test func filesWithDifferentPasswordsDifferInAccessSettings() throws {
+        #expect(try !file("users: |\n  user a on >x").hasSameAccessSettings(of: file("users: |\n  user a on >y")))
     }
 }

@@ -51,7 +51,7 @@ import Testing
 
     @Test(arguments: ["|-\n  user a off", ">-\n  user a off", "'user a off'"]) func singleUserNeedsNoTrailingNewline(users: String) throws {
         let file = try ParsedFile(text: text("users: \(users)"))
-        #expect(try ParsedFile(text: file.rows.text(withAccessOf: file.text)).hasAccess(of: file))
+        #expect(try ParsedFile(text: file.rows.text(withAccessOf: file.text)).hasSameAccessSettings(of: file))
     }
 
     @Test func yamlMergeKeySuppliesMissingFields() throws {
@@ -69,7 +69,7 @@ import Testing
         ("cluster: ", "cluster:\u{A0}", "line 1 has a no-break space (U+00A0) in column 9"),
         ("shards", "\u{200B}shards", "line 4 has a zero-width space (U+200B) in column 1"),
     ])
-    func anInvisibleCharacterIsNamedIfItIsTheCause(plain: String, pasted: String, hint: String) {
+    func parseErrorNamesInvisibleCharacterOnlyIfItIsTheCause(plain: String, pasted: String, hint: String) {
         let valid = text("users: |\n  user a off").replacing("nodes:", with: "nodes: #\tharmless\u{A0}")
         #expect(problem(valid.replacing(plain, with: pasted))?.hasSuffix(hint + ": type it again, with plain spaces") == true)
         #expect(problem(valid + "reads: fast")?.contains("type it again") == false)

@@ -29,7 +29,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func commandsAcrossShardsLookUpManyElementsAndKeys() async throws {
+    @Test(.timeLimit(.minutes(3))) func crossShardSinterAndSortWorkOnHundredsOfElements() async throws {
         try await withCluster { cluster in
             try cluster.startServing(seconds: 30)
             let client = try RESPClient(cluster.nodes[0].client, seconds: 60)

@@ -53,7 +53,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func lateMountedVolumeIsSetAsideAndNodeVotesAgain() async throws {
+    @Test(.timeLimit(.minutes(5))) func staleReplicaOnLateMountedVolumeIsArchivedAndNodeVotesAgain() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: "replace: automatic")) { cluster in
             let late = cluster.nodes[2]
             try cluster.startAll()

@@ -85,13 +85,13 @@ extension ClusterTests {
     }
 
     /// If programs were not found, the tests that need them would be skipped without notice.
-    @Test func installedProgramsAreFound() {
+    @Test func programLookUpFindsOnlyInstalledExecutables() {
         #expect(Program.path(of: "sh")?.hasSuffix("/bin/sh") == true)
         #expect(Program.path(of: "/bin/sh") == "/bin/sh")
         #expect(Program.path(of: "no such program") == nil)
     }
 
-    @Test(.timeLimit(.minutes(2))) func aComparisonHasARowForEachLoad() throws {
+    @Test(.timeLimit(.minutes(2))) func comparisonBenchmarkReportsEachWorkload() throws {
         let findings = try measure(Comparison.parse(words("--systems decree --clients 2 --seconds 0.3 --keys 100")).run).findings
         #expect(findings.map(\.scenario) == ["set", "get"])
         #expect(findings.allSatisfy { $0.figures.contains { $0.name == "memory" && $0.value > 0 } })
@@ -105,7 +105,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(4)), arguments: ["decree"] + installedPeers)
-    func eachWorkloadGetsTheRepliesThatItExpects(system: String) throws {
+    func benchmarkWorkloadsGetNoUnexpectedReplies(system: String) throws {
         let options: String = "--systems \(system) --workloads all --clients 2 --seconds 0.2 --keys 30"
         let findings: [Finding] = try measure(Comparison.parse(words(options, ports: 323)).run).findings
         #expect(findings.map(\.scenario).sorted() == (try DecreeBench.Workload.named(["all"]).map(\.name).sorted()))
@@ -114,7 +114,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(4)), .enabled(if: !installedPeers.isEmpty, "neither Valkey nor Kvrocks"), arguments: installedPeers)
-    func otherSystemWithoutFailoverLosesNoWriteOnPrimaryRestart(system: String) throws {
+    func valkeyAndKvrocksLoseNoWriteInPrimaryRestartBenchmark(system: String) throws {
         let options: String = "--systems \(system) --scenarios leader --clients 4 --rate 50"
         let report: FindingReport = try measure(Recovery.parse(words(options, ports: 323)).run)
         #expect(report.findings.flatMap(\.figures).contains { $0.name == "lost writes" })
@@ -150,7 +150,7 @@ extension ClusterTests {
         #expect(bars == [6, 2, 6, 4, 4, 12])
     }
 
-    @Test(.timeLimit(.minutes(3))) func overviewKeepsFinishedPartsWhenLaterPartFails() throws {
+    @Test(.timeLimit(.minutes(3))) func overviewKeepsFinishedResultsWhenLaterBenchmarkFails() throws {
         let root: String = try emptyDocs()
         defer { try? FileManager.default.removeItem(atPath: root) }
         let program: String = root + "/decree"

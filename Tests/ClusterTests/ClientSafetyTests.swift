@@ -29,7 +29,7 @@ extension ClusterTests {
     }
 
     /// The replies exceed the client's receive buffer, so that most are still in the node's send buffer when it stops.
-    @Test(.timeLimit(.minutes(3))) func stopDeliversTheReplyOfEachPopToAClientThatKeepsSending() async throws {
+    @Test(.timeLimit(.minutes(3))) func shutdownDeliversAllPopRepliesToClientThatKeepsSending() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  all: { keys: '*' }")) { cluster in
             let (node, job, count) = (cluster.nodes[0], String(repeating: "x", count: 4000), 200)
             try cluster.startAll()

@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests {
     /// The node has two event loops. Each gets one of the shards, and one of two clients that connect in succession.
-    @Test(.timeLimit(.minutes(1))) func clientsAndShardsOnDifferentLoopsWorkTogether() async throws {
+    @Test(.timeLimit(.minutes(1))) func blockingPopsScriptsAndEventsWorkAcrossEventLoops() async throws {
         let shards = "  shard1: { keys: \"a*\" }\n  shard2: { keys: \"b*\" }"
         try await withCluster(try Cluster(nodeCount: 1, shards: shards)) { cluster in
             try cluster.startAll()

@@ -28,7 +28,7 @@ extension ClusterTests {
         expect(try Program.run([DecreeExecutable.path] + words, seconds: 100), endsWith: 69, says: "loads without a success")
     }
 
-    @Test func trustFailsIfTablesStillDiffer() throws {
+    @Test func trustCommandFailsIfReplicaTablesStillDiffer() throws {
         let dispute = #""dispute": {"slot": 8, "tables": [{"node": "dc1", "hash": "1"}, {"node": "dc2", "hash": "2"}]}"#
         expect(try StandInNode.run("trust", "--node", "dc1", replica: dispute), endsWith: 0, says: "the table of dc1 counts as correct")
         expect(try StandInNode.run("trust", "--node", "dc3", replica: dispute), endsWith: 78, says: "the tables of all still differ")
@@ -40,17 +40,17 @@ extension ClusterTests {
         expect(try StandInNode.run("recover", replica: #""stoppedByDamage": "a row""#), endsWith: 78, says: "has stopped its damaged")
     }
 
-    @Test(arguments: ["recover", "trust", "replace"]) func toolRefusesANodeBelowTheFloor(tool: String) throws {
+    @Test(arguments: ["recover", "trust", "replace"]) func toolRefusesNodeOfUnsupportedOldRelease(tool: String) throws {
         let run =
             tool == "recover" ? try StandInNode.run(tool, featureLevel: 6) : try StandInNode.run(tool, "--node", "dc1", featureLevel: 6)
         expect(run, endsWith: 78, says: "dc1 runs decree 0.6.0, which is too old for this release: upgrade it through 0.7.0, or stop all")
     }
 
-    @Test func statusShowsANodeBelowTheFloor() throws {
+    @Test func statusReportsNodeOfUnsupportedOldRelease() throws {
         expect(try StandInNode.run("status", featureLevel: 6), endsWith: 0, says: "dc1 runs decree 0.6.0, which is too old")
     }
 
-    @Test(arguments: [7, 8]) func toolAcceptsANewShardAtLevel1(supportedLevel: Int) throws {
+    @Test(arguments: [7, 8]) func toolDoesNotMistakeNewShardAtLevelOneForOldRelease(supportedLevel: Int) throws {
         let run = try StandInNode.run("recover", featureLevel: supportedLevel, replica: #""featureLevel": 1"#)
         expect(run, endsWith: 64, says: "add --lost dc2,dc3")
     }

@@ -78,7 +78,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func continuousBackupReturnsToGrownClusterFromSeparateOne() async throws {
+    @Test(.timeLimit(.minutes(4))) func continuousBackupResumesOriginalClusterAfterFollowingAnother() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()
             try cluster.grow()

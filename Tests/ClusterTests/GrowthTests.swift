@@ -90,7 +90,7 @@ extension ClusterTests {
     }
 
     /// Half of a shard's keys move to a new shard while clients increment counters in both halves, and the node that moves them is killed.
-    @Test(.timeLimit(.minutes(5))) func aShardIsSplitUnderLoad() async throws {
+    @Test(.timeLimit(.minutes(5))) func shardSplitUnderLoadSurvivesKillAndLosesNoWrite() async throws {
         try await withCluster(try Cluster()) { cluster in
             try cluster.startServing()
             let first = cluster.nodes[0]

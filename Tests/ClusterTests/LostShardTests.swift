@@ -132,7 +132,7 @@ extension ClusterTests {
         }
 
         /// The last node has only the map's identity to go by. With `losesDirectories`, the map's nodes have forgotten that too.
-        @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func newMapKeepsItsClustersIdentity(losesDirectories: Bool) async throws {
+        @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func recreatedMapKeepsClusterID(losesDirectories: Bool) async throws {
             let (identifying, other) = ShardID(name: "low") < ShardID(name: "high") ? ("low", "high") : ("high", "low")
             let shards = "  \(identifying): { keys: ..m, nodes: [dc1] }\n  \(other): { keys: m.., nodes: [dc4] }"
             try await withCluster(try Cluster(nodeCount: 4, shards: shards)) { cluster in

@@ -53,7 +53,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aSingleNodeNeedsNoFileAndGrowsIntoThreeDatacenters() async throws {
+    @Test(.timeLimit(.minutes(3))) func aSingleNodeNeedsNoFileToStartAndGrowsToThreeDatacenters() async throws {
         try await withCluster { cluster in
             let port = FreePorts.pick(1)[0]
             let (data, address) = (cluster.directory + "/single", SocketAddress(host: "127.0.0.1", port: port))

@@ -75,7 +75,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aRecoveredNodeWarnsUntilAFileIsApplied() async throws {
+    @Test(.timeLimit(.minutes(3))) func recoveredNodeWarnsOfSingleCopyUntilClusterFileIsApplied() async throws {
         try await withCluster { cluster in
             try cluster.startServing(seconds: 30)
             let (endpoint, alone) = (["--endpoint", "\(cluster.nodes[0].client)"], cluster.directory + "/alone.yaml")

@@ -6,7 +6,7 @@ import Testing
 extension ClusterTests {
     private static let oneShard: String = "  shard1: { keys: \"*\" }"
 
-    @Test(.timeLimit(.minutes(2))) func aBackupInOneFileIsRestored() async throws {
+    @Test(.timeLimit(.minutes(2))) func singleFileBackupIsRestoredUnlessDamaged() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.oneShard)) { cluster in
             let (node, backup) = (cluster.nodes[0], cluster.directory + "/nightly.sqlite")
             try cluster.startServing()

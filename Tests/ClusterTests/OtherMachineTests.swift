@@ -47,7 +47,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.enabled(if: Program.path(of: "cc") != nil, "no C compiler")) func aSingleNodeGetsAPasswordWithoutHardLinks() async throws {
+        @Test(.enabled(if: Program.path(of: "cc") != nil, "no C compiler")) func passwordOptionWorksWithoutHardLinks() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
                 let node = cluster.nodes[0]
                 let serve = [DecreeExecutable.path, "serve", "--data", cluster.data(of: node), "--port", "\(node.client.port)"]

@@ -18,7 +18,7 @@ extension ClusterTests {
             try Program.run([root + "/scripts/run-page", path, DecreeExecutable.path, "\(retrySeconds)"], seconds: 500)
         }
 
-        @Test func theREADMEPrintsWhatItShows() throws {
+        @Test func theREADMEPrintsItsDocumentedOutputWhenRun() throws {
             let (ending, output) = try run(root + "/README.md")
             #expect(ending == .exited(0), "\(output)")
         }

@@ -137,7 +137,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func outdatedFileLeavesNodeProtectedAndRollingUserChangesWork() async throws {
+    @Test(.timeLimit(.minutes(3))) func outdatedClusterFileDoesNotDisableAuthentication() async throws {
         try await withCluster(try Cluster(shards: oneShard)) { cluster in
             let last = cluster.nodes[2]
             let closed = "users: |\n  user default on >sesame ~* &* +@all\n"
@@ -246,7 +246,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func applyRequiresClientCertificatesAfterRollingFileEdits() async throws {
+    @Test(.timeLimit(.minutes(4))) func applyEnablesMutualTLSAfterEachNodesFileWasEdited() async throws {
         try await withCluster(try Cluster(shards: oneShard, settings: "tls: .")) { cluster in
             func file(of node: Cluster.Node) -> String { "\(cluster.directory)/\(node.name).yaml" }
             let certificates = ["certificates", "--config", cluster.configuration, "--out", cluster.directory]
@@ -312,7 +312,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func startRefusesToDropTLSWithoutAcceptingPlainFirst() async throws {
+    @Test(.timeLimit(.minutes(3))) func disablingTLSIsRefusedUnlessPlainTextWasAcceptedFirst() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: "tls: { certificates: ., clients: certified }")) {
             cluster in
             let node = cluster.nodes[0]

@@ -5,12 +5,12 @@ import Testing
 /// Tests of clusters that have been through a random history of changes (docs/internals/cluster-tests.md).
 extension ClusterTests {
     @Test(.timeLimit(.minutes(20)), arguments: TestSeeds.some(UInt64(Rescue.Way.allCases.count)))
-    func aRescueAfterAnyHistoryHasWhatWasAcknowledged(seed: UInt64) async throws {
+    func aRescueAfterAnyHistoryKeepsAcknowledgedWrites(seed: UInt64) async throws {
         try await Self.runHistory(seed: seed, oldProgram: seed.isMultiple(of: 3) ? DecreeExecutable.released : nil)
     }
 
     @Test(.timeLimit(.minutes(20)), .enabled(if: DecreeExecutable.released != nil, "see make test-upgrade"))
-    func upgradeOfAClusterWithAPast() async throws {
+    func upgradeAfterRandomOperationsKeepsAcknowledgedWrites() async throws {
         try await Self.runHistory(seed: TestSeeds.first &+ 7, oldProgram: DecreeExecutable.released)
     }
 

@@ -75,7 +75,7 @@ extension ClusterTests {
     }
 
     /// The second split is in the file before the first begins, so the keys of `high` have to pass through `middle`.
-    @Test(.timeLimit(.minutes(3))) func aShardThatCameFromASplitIsSplitAgain() async throws {
+    @Test(.timeLimit(.minutes(3))) func chainedShardSplitsLoseNoKeys() async throws {
         let chain = "  low: { keys: \"..m\" }\n  middle: { keys: \"m..t\", from: low }\n  high: { keys: \"t..\", from: middle }"
         try await withCluster(try Cluster(nodeCount: 1, shards: chain)) { cluster in
             let node = cluster.nodes[0]

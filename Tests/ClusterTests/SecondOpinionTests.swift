@@ -7,7 +7,7 @@ import Testing
 extension ClusterTests {
     /// Runs once, or with consecutive seeds for `DECREE_MINUTES` minutes.
     @Test("answers as Redis does", .enabled(if: RedisServer.program != nil, "no Redis is installed"))
-    func secondOpinion() async throws {
+    func secondOpinionFromRedisMatchesReplies() async throws {
         let environment = ProcessInfo.processInfo.environment
         let first = TestSeeds.first
         let deadline = Deadline(60 * (environment["DECREE_MINUTES"].flatMap { Double($0) } ?? 0))
@@ -18,7 +18,7 @@ extension ClusterTests {
         }
     }
 
-    @Test func replyComparisonAllowsOnlyDifferencesNamedByTraits() {
+    @Test func replyComparisonToleratesOnlyDeclaredDifferences() {
         func list(_ words: String...) -> Reply { .array(words.map { .bulk(Array($0.utf8)) }) }
         #expect(!ReplyComparison([]).agree(list("a", "b"), list("b", "a")))
         #expect(ReplyComparison([.unordered]).agree(list("a", "b"), list("b", "a")))

@@ -245,7 +245,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportStopsAfterAMigrationToAnotherSource() async throws {
+    func importRefusesCutOverAfterKeyMigratesBetweenSources() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: false)
             defer { sources.stop() }

@@ -102,7 +102,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aPortInUseIsRefusedWithOneLine() async throws {
+    @Test(.timeLimit(.minutes(2))) func startWithPortInUseFailsWithOneLineError() async throws {
         try await withCluster { cluster in
             let node = cluster.nodes[0]
             for (address, name) in [(node.client, "client"), (node.peer, "peer")] {
@@ -153,7 +153,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func aStartWithoutEnoughOpenFilesNamesTheirLimit() async throws {
+    @Test(.timeLimit(.minutes(2))) func startWithLowFileDescriptorLimitAdvisesRaisingIt() async throws {
         try await withCluster { cluster in
             for limit in [12, 16, 20] {
                 let command = ["sh", "-c", "ulimit -n \(limit); exec \"$0\" \"$@\""] + cluster.command(cluster.nodes[0])

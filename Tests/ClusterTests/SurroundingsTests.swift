@@ -52,7 +52,7 @@ extension ClusterTests {
     }
 
     /// The lock file is closed only when the storage is freed, and most parts of a node hold a reference to that storage.
-    @Test(.timeLimit(.minutes(2))) func settingsChangeFreesOldNodeDespiteBlockedClient() async throws {
+    @Test(.timeLimit(.minutes(2))) func settingsChangeDeallocatesOldNodeDespiteBlockedClient() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let node = cluster.nodes[0]

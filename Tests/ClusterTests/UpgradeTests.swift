@@ -9,7 +9,7 @@ extension ClusterTests {
     @Test(
         "is upgraded node by node while it serves", .timeLimit(.minutes(15)),
         .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
-    func upgrade() async throws {
+    func upgradeNodeByNodeKeepsClusterServing() async throws {
         let old = try #require(DecreeExecutable.released)
         let seed = TestSeeds.first
         print("upgrade: DECREE_SEED=\(seed)")
@@ -24,7 +24,7 @@ extension ClusterTests {
     @Test(
         .timeLimit(.minutes(3)),
         .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
-    func upgradeOfOneShardLetsNoUndoTearATransaction() async throws {
+    func upgradeOfOneShardKeepsCrossShardUndoAtomic() async throws {
         try await withCluster(try Cluster(shards: "  low: { keys: ..n, nodes: [dc1] }\n  high: { keys: n.., nodes: [dc2] }")) { cluster in
             cluster.use(DecreeExecutable.released, for: cluster.nodes[1])
             try cluster.startAll()
@@ -44,7 +44,7 @@ extension ClusterTests {
     @Test(
         .timeLimit(.minutes(3)),
         .enabled(if: DecreeExecutable.released != nil, "DECREE_RELEASED names no released program: see make test-upgrade"))
-    func upgradeOfTheLastNodeComesBeforeItsRecovery() async throws {
+    func upgradeOfSoleSurvivingNodeAllowsRecovery() async throws {
         try await withCluster { cluster in
             for node in cluster.nodes { cluster.use(DecreeExecutable.released, for: node) }
             try cluster.startServing()

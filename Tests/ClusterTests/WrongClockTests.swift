@@ -29,7 +29,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func restoreToAnInstantFailsIfAClockHidesWrites() async throws {
+        @Test(.timeLimit(.minutes(3))) func pointInTimeRestoreFailsIfWritesHaveFutureTimestamps() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
                 try cluster.startAll()
                 cluster.insist("SET", "early", "1")

@@ -55,7 +55,7 @@ import Testing
     }
 
     /// The lock file is closed only when the node's storage is freed, and most parts of a node hold a reference to that storage.
-    @Test(.timeLimit(.minutes(1))) func aStoppedNodeIsFreed() async throws {
+    @Test(.timeLimit(.minutes(1))) func stoppedNodeClosesAllItsFiles() async throws {
         try await withNode { try await $0.store.set("a", to: "1") }
         func isLockOpen() throws -> Bool {
             try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").contains {
@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func anEmbeddedNodeBeyondLoopbackNeedsUsers() async throws {
+    @Test(.timeLimit(.minutes(1))) func embeddedNodeWithoutUsersRefusesNonLoopbackAddress() async throws {
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: directory) }
         let text = "cluster: c\nnodes: { here: { datacenter: D, peer: 127.0.0.1:1, client: 192.0.2.1:2 } }\nshards: { all: { keys: '*' } }"
@@ -263,7 +263,7 @@ import Testing
         #expect(error?.kind == .refused && error?.description.contains("/nowhere.yaml") == true)
     }
 
-    @Test func theDocumentedExampleIsTheCompiledOne() throws {
+    @Test func docsExampleMatchesCompiledSource() throws {
         let tests = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         let source = try String(contentsOf: tests.appendingPathComponent("Example.swift"), encoding: .utf8)
         let page = try String(contentsOf: tests.appendingPathComponent("../../docs/embedding.md").standardizedFileURL, encoding: .utf8)

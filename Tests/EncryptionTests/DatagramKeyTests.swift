@@ -6,8 +6,8 @@ import Testing
 @Suite struct DatagramKeyTests {
     private func pair() -> (DatagramSealer, DatagramOpener) {
         var (sealer, opener) = (DatagramSealer(sender: 3), DatagramOpener())
-        opener.take(sealer.makeKey(before: 7, at: .now()))
-        sealer.echoed(7)
+        opener.addKey(sealer.makeKey(before: 7, at: .now()))
+        sealer.recordEcho(7)
         return (sealer, opener)
     }
 
@@ -35,7 +35,7 @@ import Testing
             let frame = ByteBuffer(string: text)
             let datagram = try seal(&sealer, frame)
             #expect(datagram.readableBytes == frame.readableBytes + SealedDatagram.overhead)
-            #expect(SealedDatagram.isOne(datagram) && SealedDatagram.sender(of: datagram) == 3)
+            #expect(SealedDatagram.isSealed(datagram) && SealedDatagram.sender(of: datagram) == 3)
             try expect(&opener, datagram, frame)
             refuse(&opener, datagram, .replayed)
         }
@@ -80,17 +80,17 @@ import Testing
         var (sealer, opener) = (DatagramSealer(sender: 1), DatagramOpener())
         #expect(!sealer.isReady)
         let first = sealer.makeKey(before: 100, at: .now())
-        sealer.echoed(99)
+        sealer.recordEcho(99)
         #expect(!sealer.isReady)
-        sealer.echoed(101)
+        sealer.recordEcho(101)
         let early = try seal(&sealer, ByteBuffer(string: "early"))
         refuse(&opener, early, .unknownKey)
-        opener.take(first)
+        opener.addKey(first)
         let second = sealer.makeKey(before: 102, at: .now())
-        opener.take(second)
+        opener.addKey(second)
         // The earlier key is used until the peer confirms the next, and its datagrams may arrive after that.
         let between = try seal(&sealer, ByteBuffer(string: "between"))
-        sealer.echoed(102)
+        sealer.recordEcho(102)
         let late = try seal(&sealer, ByteBuffer(string: "late"))
         try expect(&opener, late, ByteBuffer(string: "late"))
         try expect(&opener, between, ByteBuffer(string: "between"))

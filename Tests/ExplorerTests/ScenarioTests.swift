@@ -4,7 +4,7 @@ import Testing
 @Suite("Everything that can happen to a small group")
 struct ScenarioTests {
     @Test(arguments: [Scenario.oneLeader, Scenario.recovery])
-    func everyStateKeepsTheProperties(scenario: Scenario) {
+    func invariantsHoldInEveryReachableState(scenario: Scenario) {
         let exploration = Exploration(scenario)
         switch exploration.run(statesMax: 1 << 20, progress: { _ in }) {
         case .complete: break
@@ -17,10 +17,10 @@ struct ScenarioTests {
 
     @Test(arguments: ["marks-handover", "holders", "holder-admission"])
     func marksAndReadLeasesKeepAllInvariants(name: String) throws {
-        everyStateKeepsTheProperties(scenario: try #require(Scenario.named(name)))
+        invariantsHoldInEveryReachableState(scenario: try #require(Scenario.named(name)))
     }
 
-    @Test func aScenarioThatMissesItsGoalsIsNotComplete() {
+    @Test func explorationIsIncompleteIfGoalStateIsNeverReached() {
         guard case .notComplete(let reason) = Exploration(.noHolders).run(statesMax: 1 << 20, progress: { _ in }) else {
             Issue.record("the missing read leases are not noticed")
             return

@@ -7,7 +7,7 @@ import Testing
         (try? DiskProcess(disk).names(in: directory)) ?? []
     }
 
-    @Test func aNameIsDurableOnceItsDirectoryIsSynced() throws {
+    @Test func directoryEntryIsDurableOnceItsParentIsSynced() throws {
         var lost = 0
         for seed: UInt64 in 1...50 {
             let disk = SimulatedDisk(seed: seed)

@@ -35,7 +35,7 @@ import Testing
         #expect(throws: StorageError.self) { _ = try replica.open() }
     }
 
-    @Test(arguments: [false, true]) func aRepairWaitsForSpace(ofLedger: Bool) throws {
+    @Test(arguments: [false, true]) func repairFailsOnFullDiskAndSucceedsOnceSpaceIsFree(ofLedger: Bool) throws {
         let replica = try RepairableReplica()
         if ofLedger { try replica.spoilDroppedRows() } else { try replica.spoilIndex() }
         try replica.machine.environment.fileSystem.preallocateFile("/node/RESERVE", byteCount: 100_000)
@@ -69,7 +69,7 @@ import Testing
         try replica.expectNothingLost()
     }
 
-    @Test(arguments: [1, 3] as [UInt16]) func aLogFromSlotOneWithAGapDoesNotReplaceTheTable(memberCount: UInt16) throws {
+    @Test(arguments: [1, 3] as [UInt16]) func damagedTableIsNotRebuiltFromLogWithGap(memberCount: UInt16) throws {
         let replica = try RepairableReplica(memberCount: memberCount, isCompacted: false)
         try replica.spoilDroppedRows()
         try replica.spoilIndex()
@@ -106,7 +106,7 @@ import Testing
 @Suite struct LedgerRepairTests {
     private let ledger = RepairableReplica.ledger
 
-    @Test(arguments: [1, 3] as [UInt16]) func theScrubFindsDamageAmongDroppedRows(memberCount: UInt16) throws {
+    @Test(arguments: [1, 3] as [UInt16]) func scrubFindsDamageInCompactedRowsAndRestartRepairsIt(memberCount: UInt16) throws {
         let replica = try RepairableReplica(memberCount: memberCount)
         try replica.overwrite(ledger, at: try replica.page(of: ledger, kind: 13, with: "value180."))
         let running = try replica.open()
@@ -120,7 +120,7 @@ import Testing
     }
 
     /// The newest segment reuses the row IDs of the first, whose old rows remain past the end of the log.
-    @Test(arguments: [1, 3] as [UInt16], [false, true]) func afterKillOnlySoleMemberRepairsDamagePastLogEnd(
+    @Test(arguments: [1, 3] as [UInt16], [false, true]) func damagePastLogEndIsRepairedOnlyAfterCleanStopOrWithoutPeers(
         memberCount: UInt16, isKilled: Bool
     ) throws {
         let replica = try RepairableReplica(memberCount: memberCount)
@@ -181,7 +181,7 @@ import Testing
         #expect(#expect(throws: StorageError.self) { _ = try replica.open() }?.description.contains("-wal is missing") == true)
     }
 
-    @Test func aRepairKeepsTheFileThatAShellHasOpen() throws {
+    @Test func repairKeepsTheLedgerFilesInode() throws {
         let replica = try RepairableReplica()
         let before = replica.machine.environment.fileSystem.fileIdentity(of: ledger)
         try replica.spoilDroppedRows()

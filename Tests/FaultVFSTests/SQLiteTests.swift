@@ -57,7 +57,7 @@ import Testing
         }
     }
 
-    @Test func twoConnectionsShareALog() throws {
+    @Test func twoConnectionsShareWALWithSnapshotIsolation() throws {
         let machine = try Machine(seed: 1)
         let writer = try Connection(path: "/node/a.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)
         let reader = try Connection(path: "/node/a.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)
@@ -78,7 +78,7 @@ import Testing
         #expect(machine.disk.contents(of: "/node/a.sqlite-wal") == [])
     }
 
-    @Test func aDeadProcessChangesNothing() throws {
+    @Test func killedProcessCannotWriteToDatabase() throws {
         let machine = try Machine(seed: 1)
         func connect() throws -> Connection {
             let connection = try Connection(path: "/node/a.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)

@@ -113,7 +113,7 @@ struct SnapshotRoomTests {
         #expect(make(replica) != nil)
     }
 
-    @Test func aSnapshotNeedsInodes() throws {
+    @Test func snapshotIsRefusedWithoutEnoughFreeInodes() throws {
         let replica = try filled(freeInodes: 1)
         defer { replica.close() }
         #expect(make(replica) == nil)
@@ -141,7 +141,7 @@ struct SnapshotRoomTests {
         #expect(make(isOfSameShard ? first : second) != nil)
     }
 
-    @Test func aSnapshotStaysIfDeletingItWouldNotBeEnough() throws {
+    @Test func snapshotIsNotEvictedIfThatFreesTooLittleSpace() throws {
         let replica = try filled()
         defer { replica.close() }
         try readEnd(of: make(replica), replica)
@@ -203,7 +203,7 @@ struct SnapshotRoomTests {
         #expect(reports.seen.failures == [])
     }
 
-    @Test(arguments: [false, true]) func anUnusedSnapshotStaysWhileTheLogContinuesIt(isCompacted: Bool) throws {
+    @Test(arguments: [false, true]) func unusedSnapshotIsKeptUntilLogIsCompactedPastIt(isCompacted: Bool) throws {
         let replica = try filled()
         defer { replica.close() }
         make(replica)
@@ -216,7 +216,7 @@ struct SnapshotRoomTests {
         #expect(files().isEmpty == isCompacted)
     }
 
-    @Test func aSnapshotThatMayBeTheOnlyCopyStays() throws {
+    @Test func snapshotIsKeptOnFullDiskWhileTableIsMissing() throws {
         var replica = try filled()
         defer { replica.close() }
         make(replica)

@@ -65,7 +65,7 @@ import Testing
     /// A read that gave up on the lock during the first poll would queue behind the read that waits for the disk.
     @Test(arguments: [true, false]) func readsRetryLockWhileMissedPageIsPending(isOnItsWay: Bool) {
         #expect(inline("GET key3") != nil && !table.retriesLockForReads)
-        machine.vfs.refusal = { isOnItsWay ? .pending(offset: $0) : .needsWait }
+        machine.vfs.refusal = { isOnItsWay ? .pending(offset: $0) : .needsBlockingRead }
         #expect(inline("GET key900") == nil)
         #expect(table.retriesLockForReads == isOnItsWay)
         machine.vfs.refusal = { _ in nil }
@@ -160,7 +160,7 @@ import Testing
     }
 
     @Test(arguments: [true, false]) func readFallsBackToBlockingIfPageDoesNotArrive(isPending: Bool) {
-        machine.vfs.refusal = { isPending ? .pending(offset: $0) : .needsWait }
+        machine.vfs.refusal = { isPending ? .pending(offset: $0) : .needsBlockingRead }
         table.read([.request("GET key900")])
         for _ in 0..<(isPending ? 1000 : 0) { thread.runDelayed() }
         #expect(recorder.seen.answers.last == .value(bytes("value900")))

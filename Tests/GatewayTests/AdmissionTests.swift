@@ -38,7 +38,7 @@ import Testing
         #expect(service.waitingCount == count)
     }
 
-    @Test func mixedPipelinesSlowDownBeforeTheyFillTheSession() throws {
+    @Test func readWritePipelinesStayWithinInFlightLimit() throws {
         let others = try (0..<5).map { _ in try TestClient(beside: first) }
         for other in others { try other.send(lines("SET a 1;GET a", times: 400)) }
         #expect(service.waitingCount <= 150 + others.count)
@@ -51,7 +51,7 @@ import Testing
         for other in others { #expect(try other.received() == lines("+OK;$1;1", times: 400)) }
     }
 
-    @Test func latePipelineGetsEqualShare() throws {
+    @Test func laterPipelineGetsEqualShareOfThroughput() throws {
         let late = try TestClient(beside: first)
         try first.send(lines("SET a 1", times: 1000))
         try late.send(lines("SET b 1", times: 1000))

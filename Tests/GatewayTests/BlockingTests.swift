@@ -46,7 +46,7 @@ import Testing
     }
 
     @Test(arguments: [("BLPOP q 0", false), ("BLPOP q other 0", true), ("BLMOVE q text LEFT LEFT 0", true)])
-    func blockingCommandSendsStopAwaitingIfElementMayRemain(command: String, isSaid: Bool) throws {
+    func blockingCommandCancelsItsWaitIfAnElementMayRemain(command: String, isSaid: Bool) throws {
         let client = try TestClient()
         try client.send("SET text a\r\nRPUSH q job\r\n")
         client.service.replies = [.outcome(.integer(1))]

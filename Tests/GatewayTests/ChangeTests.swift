@@ -125,7 +125,7 @@ import Testing
         #expect(try client.received() == "_\r\n" + invalidated("a"))
     }
 
-    @Test func onlyTheInvalidationOfAWrittenKeyWaitsForTheReply() throws {
+    @Test func pendingWriteDelaysInvalidationOfOnlyItsOwnKey() throws {
         let client = try tracker()
         _ = try client.ask("MGET", "a", "b")
         client.service.answersAtOnce = false

@@ -6,8 +6,8 @@ import Testing
     private var flow = ClientFlowControl(unansweredCommandsMax: 2, pausedInputBytesMax: 100)
 
     /// The reason to pause, or nil if the next request may be processed.
-    private mutating func pause(owedReplies: Int = 0) -> ClientFlowControl.PauseReason? {
-        let reason = flow.reasonToPause(awaitsEarlierCommands: false, owedReplies: owedReplies)
+    private mutating func pause(pendingReplies: Int = 0) -> ClientFlowControl.PauseReason? {
+        let reason = flow.reasonToPause(awaitsEarlierCommands: false, pendingReplies: pendingReplies)
         flow.setPauseReason(reason ?? .awaitingInput)
         return reason
     }
@@ -23,7 +23,7 @@ import Testing
             begun.append(order.tryBeginCommand(.query, sequence: 2))
         }
         #expect(begun == [true, true, false, false, true])
-        #expect(flow.reasonToPause(awaitsEarlierCommands: true, owedReplies: 0) == .awaitingEarlierCommands)
+        #expect(flow.reasonToPause(awaitsEarlierCommands: true, pendingReplies: 0) == .awaitingEarlierCommands)
     }
 
     @Test mutating func clientPausesAfterMaximumRequestsPerBatch() {
@@ -35,7 +35,7 @@ import Testing
         }
         #expect(pauses == [nil, nil, .yieldingToOtherClients])
         flow.beginRequestBatch()
-        pauses = [pause(), pause(owedReplies: 2)]
+        pauses = [pause(), pause(pendingReplies: 2)]
         #expect(pauses == [nil, .tooManyUnansweredCommands])
     }
 
@@ -50,7 +50,7 @@ import Testing
         #expect(flow.mayReadFromSocket(bufferedBytes: 0) { true })
     }
 
-    @Test mutating func sharedCapacityDecidesReadingDuringReplyBacklog() {
+    @Test mutating func socketReadsDuringReplyBacklogNeedSharedBufferSpace() {
         flow.setPauseReason(.replyBacklog)
         #expect(flow.mayReadFromSocket(bufferedBytes: 1000) { true } && !flow.mayReadFromSocket(bufferedBytes: 0) { false })
         flow.setPauseReason(.tooManyUnansweredCommands)

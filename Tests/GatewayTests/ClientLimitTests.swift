@@ -34,7 +34,7 @@ struct ClientLimitTests {
         return try TestClient(limits: limits)
     }
 
-    @Test func anOperatorsToolIsServedAtTheLimitOfClients() throws {
+    @Test func adminConnectionIsServedAtClientLimit() throws {
         let tool = try TestClient(beside: try onlyClient())
         tool.gateway.clusterFileText = "text"
         #expect(try tool.ask("DECREE", "CONFIG") == "$4\r\ntext\r\n")

@@ -58,7 +58,7 @@ import Testing
     @Test(arguments: [("123456789", 12739), ("", 0), ("a{123456789}{b}", 12739), ("foo", 12182), ("foo{}{bar}", 8363)])
     func keySlotsMatchRedis(key: String, slot: Int) throws { #expect(try ask("KEYSLOT", key) == ":\(slot)") }
 
-    @Test func thePrimaryHasAllSlotsAndTheOthersAreItsReplicas() throws {
+    @Test func clusterCommandsShowOnePrimaryWithAllSlotsAndItsReplicas() throws {
         reach(2, 3)
         #expect(try ask("SLOTS") == "*1 *5 :0 :16383 *4 h :7001 ID *0 *4 h :7002 ID *0 *4 h :7003 ID *0")
         reach(3)
@@ -95,7 +95,7 @@ import Testing
         #expect(try [replica.ask("INCR", "foo"), replica.ask("GET", "foo")] == ["-MOVED 12182 h:7002\r\n", "$1\r\n2\r\n"])
     }
 
-    @Test func aReplicaThatBecomesThePrimaryCountsSubscribers() throws {
+    @Test func pubsubNumsubCountsSubscribersOnPromotedReplica() throws {
         reach(2, 3)
         let (subscriber, promoted) = (try TestClient(beside: client), try TestClient(beside: client))
         _ = try [subscriber.ask("SUBSCRIBE", "c"), promoted.ask("READONLY"), ask("SLOTS")]

@@ -169,7 +169,7 @@ import Testing
         #expect(writes.last?.name == "hyper log log add")
     }
 
-    @Test func manyAdditionsToADenseHyperLogLogMakeAShortEntry() throws {
+    @Test func scriptWithManyPfaddsMakesSmallLogEntry() throws {
         let script = """
             redis.call('SET', 'h', 'HYLL' .. string.rep('\\0', 12300))
             for i = 1, 4000 do redis.call('PFADD', 'h', i) end

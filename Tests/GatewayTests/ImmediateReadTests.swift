@@ -54,7 +54,7 @@ import Testing
         #expect(try ask("CLIENT REPLY SKIP;GET a;PING") == "+PONG\r\n")
     }
 
-    @Test func aPausedClientIsNotAnswered() throws {
+    @Test func clientPauseDelaysInlineReads() throws {
         let other = try TestClient(beside: client)
         _ = try other.ask("CLIENT", "PAUSE", "100")
         #expect(try ask("GET a") == "")

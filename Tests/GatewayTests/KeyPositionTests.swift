@@ -107,7 +107,7 @@ import Testing
     }
 
     /// Replaces each pair of operands with words that are spelled like the command's keywords.
-    @Test(arguments: examples) func operandsMayLookLikeKeywords(_ example: String) throws {
+    @Test(arguments: examples) func keyPositionsAreCorrectWhenOperandsLookLikeKeywords(_ example: String) throws {
         let words = example.split(separator: " ").map(String.init)
         let keywords = Set(words.filter { $0.allSatisfy(\.isUppercase) }).sorted()
         let operands = words.indices.dropFirst().filter { words[$0].count == 1 && words[$0].allSatisfy(\.isLowercase) }

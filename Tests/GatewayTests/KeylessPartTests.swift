@@ -34,7 +34,7 @@ import Testing
     }
 
     @Test(arguments: [("PUBLISH news m", ":0", 2), ("PING", "+PONG", 2), ("ECHO e", "$1 e", 2), ("CLIENT GETNAME", "$-1", 1)])
-    func aKeylessCommandStaysInItsTransaction(command: String, reply: String, inFlight: Int) throws {
+    func keylessCommandRepliesInItsPositionInExec(command: String, reply: String, inFlight: Int) throws {
         let replies = try replies(to: ["MULTI", "SET a 1", command, "EXEC", "MULTI", "INCR a", "EXEC"], inFlight: inFlight)
         #expect(replies == "+OK +QUEUED +QUEUED *2 +OK \(reply) +OK +QUEUED *1 :2 ")
     }

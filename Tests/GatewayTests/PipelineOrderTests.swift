@@ -198,7 +198,7 @@ import Testing
         #expect(sent.count { $0 == "1 logged" } == expected)
     }
 
-    @Test func witnessLogsNoReadOfCommandWithUnknownReplySize() throws {
+    @Test func witnessKeepsReadWithUnknownReplySizeOutOfLog() throws {
         client.service.isWitness = true
         try client.send(lines("GET a", times: 10) + lines("SET a 1;GET a;SET a 1;LRANGE l 0 -1;SET a 1"))
         client.service.answerAllBackwards()

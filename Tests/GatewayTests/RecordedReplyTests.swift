@@ -11,7 +11,7 @@ import Testing
         }
     }
 
-    @Test func stringsAreComparedByValueOrDigest() throws {
+    @Test func conditionalSetAndDelexCompareByValueOrDigest() throws {
         try expect(
             """
             SET a hello IFNE x => +OK

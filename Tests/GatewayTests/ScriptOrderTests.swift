@@ -87,7 +87,7 @@ import Testing
         #expect(command.keys.all == [Array("x".utf8), Array("lock".utf8)])
     }
 
-    @Test func aReadWaitsForTheWatchBeforeIt() throws {
+    @Test func pipelinedReadWaitsForEarlierWatch() throws {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send(request("WATCH", "a") + request("GET", "a"))

@@ -198,7 +198,7 @@ struct ScriptShard {
         ("while true do end", "nothing was written", false), ("return string.rep('x', 2^27)", "nothing was written", false),
         ("return (", "-ERR Error compiling", false),
     ])
-    func anErrorKeepsEarlierWritesUnlessTheScriptWasStopped(ending: String, error: String, keepsWrite: Bool) throws {
+    func failedScriptKeepsEarlierWritesUnlessItExceededALimit(ending: String, error: String, keepsWrite: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
         let (reply, result) = try shard.evaluate("redis.call('INCR', 'a') " + ending)
         #expect(reply.contains(error))
@@ -240,7 +240,7 @@ struct ScriptShard {
     }
 
     /// Lua does not check compiled code, which could do anything to the process.
-    @Test func compiledCodeIsNotLoaded() throws {
+    @Test func luaBytecodeIsRefused() throws {
         let load = "return tostring(loadstring(string.dump(function() end)))"
         #expect(try ScriptShard().evaluate(load).reply == "$3\r\nnil\r\n")
         #expect(
@@ -456,7 +456,7 @@ struct ScriptShard {
         let client = try TestClient()
         client.gateway.handleBroadcast(.script(Array("return 1".utf8)))
         #expect(try client.ask("SCRIPT", "EXISTS", hash) == "*1\r\n:1\r\n")
-        client.gateway.handleBroadcast(.scriptsForgotten)
+        client.gateway.handleBroadcast(.scriptsFlushed)
         #expect(try client.ask("SCRIPT", "EXISTS", hash) == "*1\r\n:0\r\n")
     }
 

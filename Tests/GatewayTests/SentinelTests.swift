@@ -21,7 +21,7 @@ import Testing
         #expect(try Set(connections.map { try $0.received() }) == ["*2 h 7001"])
     }
 
-    @Test func subscribedHostReturnsToRestartedNodeOnlyAfterReset() throws {
+    @Test func subscribedHostsPrimaryFailsBackOnlyAfterSentinelReset() throws {
         let cluster = SentinelCluster()
         _ = try cluster.named(by: 1) + cluster.named(by: 2, to: "192.0.2.2")
         let listeners = [try cluster.connect(to: 2), try cluster.connect(to: 2, from: "192.0.2.2")]
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(arguments: ["asks its home", "asks all", "listens", "asks the Sentinel port"])
-    func hostReturnsToItsNodeUnlessClientsWouldSeeFailover(habit: String) throws {
+    func primaryFailsBackUnlessClientsWouldSeeAFailover(habit: String) throws {
         let cluster = SentinelCluster()
         _ = try cluster.named(by: 1)
         if habit == "listens" { try cluster.connect(to: 2).ask("SUBSCRIBE +switch-master") }
@@ -99,7 +99,7 @@ import Testing
         #expect(writer.channel.isActive)
     }
 
-    @Test func aCutLinkMovesHostsOnlyToANodeThatReachesMoreShards() throws {
+    @Test func partitionMovesPrimaryOnlyToNodeThatReachesMoreShards() throws {
         let cluster = SentinelCluster()
         cluster.cuts = [[1, 2]]
         cluster.tick(10)
@@ -113,7 +113,7 @@ import Testing
         #expect(try cluster.connect(to: 2).ask("SENTINEL CKQUORUM c").hasPrefix("-NOQUORUM"))
     }
 
-    @Test func peersThatSendNoReportCountAsFit() throws {
+    @Test func peerWithoutHealthReportIsEligibleAsPrimary() throws {
         let cluster = SentinelCluster()
         cluster.mute = [2, 3]
         cluster.start(1)

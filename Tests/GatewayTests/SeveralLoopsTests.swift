@@ -10,9 +10,9 @@ import Testing
 
 /// Two gateways of one node, with a client each. A loop wakes only when the test says so.
 @Suite struct SeveralLoopsTests {
-    private func clients(limits: GatewayLimits = GatewayLimits(), behindBytes: Int = 1 << 20) throws -> (TestClient, TestClient) {
+    private func clients(limits: GatewayLimits = GatewayLimits(), backlogBytesMax: Int = 1 << 20) throws -> (TestClient, TestClient) {
         let eventLoop = EmbeddedEventLoop()
-        let loops = LoopSet([eventLoop, eventLoop], behindBytes: behindBytes)
+        let loops = LoopSet([eventLoop, eventLoop], backlogBytesMax: backlogBytesMax)
         let shared = SharedGatewayState(loops: loops, settings: ClusterSettings(), limits: limits)
         return (try TestClient(Loop(0, of: loops), shared, on: eventLoop), try TestClient(Loop(1, of: loops), shared, on: eventLoop))
     }
@@ -20,12 +20,12 @@ import Testing
     /// Sends a request that needs the other loop, wakes both loops, and returns the reply.
     private func gathered(_ client: TestClient, _ other: TestClient, _ request: String) throws -> String {
         try client.send(request + "\r\n")
-        other.gateway.loop.woke()
+        other.gateway.loop.handleWakeUp()
         return try woken(client)
     }
 
     private func woken(_ client: TestClient) throws -> String {
-        client.gateway.loop.woke()
+        client.gateway.loop.handleWakeUp()
         return try client.received()
     }
 
@@ -39,7 +39,7 @@ import Testing
             for name in ["a", "b"] { first.gateway.loop.post(to: 1) { events.withLock { $0.append(name) } } }
             events.withLock { $0.append("end") }
             first.channel.embeddedEventLoop.run()
-            second.gateway.loop.woke()
+            second.gateway.loop.handleWakeUp()
         }
         #expect(events.withLock { $0 } == ["end", "wake", "a", "b", "end", "wake", "a", "b"])
     }
@@ -79,7 +79,7 @@ import Testing
         #expect(!first.isConnected && !second.isConnected)
     }
 
-    @Test func messagesOfAllLoopsComeOnceAndInOrder() throws {
+    @Test func pubSubAcrossEventLoopsDeliversOnceAndInOrder() throws {
         let (first, second) = try clients()
         _ = try second.ask("SUBSCRIBE", "news")
         #expect(try first.ask("PUBLISH", "news", "one") == ":1\r\n")
@@ -100,8 +100,8 @@ import Testing
         #expect(second.service.reportsChanges)
     }
 
-    @Test func requestsWaitWhileAnotherLoopIsBehind() throws {
-        let (first, second) = try clients(behindBytes: 1000)
+    @Test func publishWaitsWhileSubscribersEventLoopHasBacklog() throws {
+        let (first, second) = try clients(backlogBytesMax: 1000)
         let payload = String(repeating: "x", count: 1000)
         _ = try second.ask("SUBSCRIBE", "news")
         #expect(try first.ask("PUBLISH", "news", payload) == ":1\r\n")

@@ -67,7 +67,7 @@ import Testing
     }
 
     /// The leader does not wake this client while it reserves the element for an earlier one.
-    @Test(arguments: [true, false]) func anEarlierClientGetsTimeToTakeItsElement(isTaken: Bool) throws {
+    @Test(arguments: [true, false]) func timedOutPopWaitsBrieflyForElementReservedForEarlierClient(isTaken: Bool) throws {
         let client = try timedOut("BLPOP list 0.001", hasData: true)
         client.service.answer(1)
         #expect(client.service.waitingCount == 1)

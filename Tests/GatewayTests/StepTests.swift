@@ -151,7 +151,7 @@ import Testing
             try shards[index].apply(.transaction(Transaction(conditions: [], commands: [.mutation(write)], reply: [1])), slot: 4)
         }
         var slot: UInt64 = 4
-        while shards[0].machine.deferred.wantsStep, slot < 1000 {
+        while shards[0].machine.deferred.needsStep, slot < 1000 {
             slot += 1
             try shards[0].apply(.step(workMax: 100), slot: slot)
         }
@@ -198,7 +198,7 @@ import Testing
         }
     }
 
-    @Test func aStepReadsManyEmptyStreams() throws {
+    @Test func xreadgroupOfManyEmptyStreamsTakesFewSteps() throws {
         let (client, keys) = (try TestClient(), (0..<100).map { "x\($0)" })
         var (shard, slot): (Shard, UInt64) = (Shard(workMax: 1000), 1)
         try shard.apply(.openSession(timeToLive: .max), slot: slot)

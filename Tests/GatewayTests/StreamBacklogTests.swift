@@ -1,7 +1,7 @@
 import Testing
 
 @Suite struct StreamBacklogTests {
-    @Test func approximateTrimScansPastPendingEntriesOnlySometimes() throws {
+    @Test func approximateTrimScansPastPendingEntriesOnlyPeriodically() throws {
         let client = try TestClient()
         func length(afterAdding ids: ClosedRange<Int>, _ precision: String = "~") throws -> String {
             for id in ids { _ = try client.ask("XADD", "s", "MAXLEN", precision, "1", "ACKED", "\(id)", "a", "b") }

@@ -24,7 +24,7 @@ import Testing
     /// A message, encoded in RESP2.
     private func message(_ parts: String...) -> String { String(decoding: request(parts), as: UTF8.self) }
 
-    @Test func aMessageReachesThoseWhoHaveSubscribed() throws {
+    @Test func publishReachesChannelAndPatternSubscribers() throws {
         let publisher = try TestClient()
         let (one, both) = (try TestClient(beside: publisher), try TestClient(beside: publisher))
         #expect(
@@ -76,7 +76,7 @@ import Testing
     }
 
     /// A subscriber that is notified of a write must be able to read it.
-    @Test func aMessageWaitsForTheWritesBeforeIt() throws {
+    @Test func publishWaitsForEarlierPipelinedWrites() throws {
         let publisher = try TestClient()
         let client = try TestClient(beside: publisher)
         _ = try client.ask("SUBSCRIBE", "a")
@@ -158,7 +158,7 @@ import Testing
         #expect(try client.ask("PING") == "+PONG\r\n")
     }
 
-    @Test func pausedClientsWait() throws {
+    @Test func clientPauseDelaysCommandsUntilUnpause() throws {
         let client = try TestClient()
         let other = try TestClient(beside: client)
         #expect(try client.ask("CLIENT", "PAUSE", "60000", "WRITE") == "+OK\r\n")

@@ -28,8 +28,8 @@ import Testing
         ("+select|1 -@connection +select|2", "2"), ("+select|1 -@all", ""), ("+select|1 (+select|2) +debug|object", "1 2"),
         ("+select|1 +select|2 db=1", "1"),
     ])
-    func aRuleMayAllowOneFirstArgument(rules: String, allowed: String) throws {
-        var changes = UserChanges()
+    func aclRuleCanLimitCommandToGivenFirstArgument(rules: String, allowed: String) throws {
+        var changes = ACLUserChanges()
         _ = try changes.apply(
             .set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), usersFromFiles: .unrestricted)
         for users in [changes.applied(to: .unrestricted), try Users(text: "user default on nopass \(rules)")] {
@@ -53,13 +53,13 @@ import Testing
         "-select|0", "+select|", "+select|0|1", "+config|get|port", "+config|nothing", "+selcet|0", "+@json|a", "+get|a +set",
     ])
     func invalidFirstArgumentRuleIsRefused(rule: String) {
-        var changes = UserChanges()
+        var changes = ACLUserChanges()
         #expect(throws: RequestError.self) { try changes.apply(.set(name: "a", rules: [rule]), usersFromFiles: .unrestricted) }
     }
 
     @Test func aclChangesOverrideFilesUntilReload() throws {
         let (client, files) = (try TestClient(), try Users(text: "user default on nopass ~* &* +@all\nuser old on >p ~a* +get"))
-        var changes = UserChanges()
+        var changes = ACLUserChanges()
         func listed(after request: UsersRequest) throws -> String {
             _ = try changes.apply(request, usersFromFiles: files)
             client.gateway.setUsers(changes.applied(to: files))
@@ -78,14 +78,14 @@ import Testing
     }
 
     /// Which of the passwords `old`, `new` and `own` let `app` log in.
-    private func passwords(_ changes: UserChanges, files: String) throws -> String {
+    private func passwords(_ changes: ACLUserChanges, files: String) throws -> String {
         let client = try TestClient()
         client.gateway.setUsers(changes.applied(to: try Users(text: files)))
         return try ["old", "new", "own"].filter { try client.ask("AUTH", "app", $0) == "+OK\r\n" }.joined(separator: " ")
     }
 
-    private func changes(_ rules: String, files: String) throws -> UserChanges {
-        var changes = UserChanges()
+    private func changes(_ rules: String, files: String) throws -> ACLUserChanges {
+        var changes = ACLUserChanges()
         _ = try changes.apply(.set(name: "app", rules: rules.split(separator: " ").map(String.init)), usersFromFiles: Users(text: files))
         return changes
     }
@@ -95,7 +95,7 @@ import Testing
         (">own", "user app on >new +get", "new own"), ("resetpass >own", "user app on >new +get", "own"),
         ("off", "user app on >new +get", ""), (">own", "user app on >old +get", "old own"),
     ])
-    func aChangedUserFollowsLaterEditsOfTheFiles(rules: String, edited: String, accepted: String) throws {
+    func aclChangesAreAppliedOnTopOfEditedUsersFile(rules: String, edited: String, accepted: String) throws {
         #expect(try passwords(changes(rules, files: "user app on >old +get"), files: edited) == accepted)
     }
 
@@ -126,14 +126,14 @@ import Testing
         #expect(try passwords(based, files: "user app on >old") == "old")
     }
 
-    @Test func deletingAUserThatHasLeftTheFilesDropsItsPasswords() throws {
+    @Test func aclDeluserDropsPasswordsOfUserRemovedFromFiles() throws {
         var changes = try changes(">own", files: "user app on >old")
         _ = try changes.apply(.delete(names: ["app"]), usersFromFiles: Users(text: ""))
         #expect(try passwords(changes, files: "user app on >old") == "")
     }
 
     @Test func changedDefaultUserStillNeedsLoginWhenFilesLoseUsers() throws {
-        var changes = UserChanges()
+        var changes = ACLUserChanges()
         _ = try changes.apply(.set(name: "default", rules: ["-keys"]), usersFromFiles: Users(text: "user default on >old ~* +@all"))
         #expect(changes.applied(to: .unrestricted).needsLogin)
     }
@@ -148,7 +148,7 @@ import Testing
 
     @Test func removingAbsentPasswordFailsInCommandButNotInFile() throws {
         let files = try Users(text: "user app on >right <wrong")
-        var changes = UserChanges()
+        var changes = ACLUserChanges()
         for rules in [["<wrong"], ["!" + String(repeating: "a", count: 64)], ["<right", "<right"], ["nopass", "<right"]] {
             #expect(throws: RequestError.self) { try changes.apply(.set(name: "app", rules: rules), usersFromFiles: files) }
         }

@@ -46,7 +46,7 @@ import Testing
         #expect(try client.received().hasSuffix("news\r\n"))
     }
 
-    @Test func aReplyThatCanNeverFitIsNotEncoded() throws {
+    @Test func replyAboveBufferLimitIsRefusedBeforeEncoding() throws {
         var limits = GatewayLimits()
         (limits.totalUnsentReplyBytesMax, limits.replyItemsMinForOffload) = (1 << 20, 2)
         let client = try TestClient(limits: limits, worker: GatewayWorker { _, _ in Issue.record("the reply is encoded") })
@@ -91,7 +91,7 @@ import Testing
         #expect(try client.received().hasSuffix("old\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n"))
     }
 
-    @Test func aSkippedReplyStaysSkippedWhileItsCommandWaits() throws {
+    @Test func clientReplySkipAppliesToCommandBehindOffloadedWork() throws {
         try client.send(
             push + request("LRANGE", "list", "0", "-1") + request("CLIENT", "REPLY", "SKIP") + request("SET", "k", "v") + request("PING"))
         try work()

@@ -62,7 +62,7 @@ import Testing
 
     @Test(.timeLimit(.minutes(1))) func silentAndSlowClientsAreClosed() async throws {
         var limits = HTTPLimits()
-        (limits.idleTime, limits.requestTime) = (.milliseconds(20), .milliseconds(20))
+        (limits.idleTimeout, limits.requestTimeout) = (.milliseconds(20), .milliseconds(20))
         try await Self.withServer(limits) { address in
             for request in ["", "GET / HT", "GET /never HTTP/1.1\r\nHost: h\r\n\r\n"] {
                 let text = try await exchange(request, address)

@@ -47,7 +47,7 @@ struct HandWrittenTests {
         expect([call(1, 0, 5, .set("x"), .done), call(2, 5, 6, .get, .value(nil))], linearizable: true)
     }
 
-    @Test func anUnknownWriteMayTakeEffectAtAnyLaterTimeOrNever() {
+    @Test func indeterminateWriteMayTakeEffectAtAnyLaterTimeOrNever() {
         let unknown = call(1, 5, .set("x"))
         expect([unknown, call(2, 6, 7, .get, .value(nil))], linearizable: true)
         expect([unknown, call(2, 6, 7, .get, .value(nil)), call(2, 8, 9, .get, .value("x"))], linearizable: true)
@@ -55,7 +55,7 @@ struct HandWrittenTests {
         expect([unknown, call(2, 0, 4, .get, .value("x"))], linearizable: false)
     }
 
-    @Test func anUnknownWriteTakesEffectOnce() {
+    @Test func indeterminateWriteTakesEffectAtMostOnce() {
         let before = [
             call(1, 0, .set("x")), call(2, 1, 2, .get, .value("x")), call(2, 3, 4, .set("y"), .done), call(2, 5, 6, .get, .value("y")),
         ]
@@ -64,7 +64,7 @@ struct HandWrittenTests {
         expect(before + [call(3, 1, .set("x")), call(2, 7, 8, .get, .value("x"))], linearizable: true)
     }
 
-    @Test func anUnknownWriteCanExplainAConditionThatFailed() {
+    @Test func indeterminateWriteCanExplainFailedCompareAndSet() {
         let calls = [call(1, 0, 1, .set("x"), .done), call(3, 4, 5, .setIfEqual(expected: "x", "y"), .applied(false))]
         expect(calls, linearizable: false)
         expect(calls + [call(2, 2, .set("z"))], linearizable: true)
@@ -88,7 +88,7 @@ struct HandWrittenTests {
             [taken, call(2, 1, 8, .setIfAbsent("y"), .applied(true)), call(3, 2, 7, .delete, .applied(true))], linearizable: true)
     }
 
-    @Test func unknownIncrementCountsAtMostOnce() {
+    @Test func indeterminateIncrementCountsAtMostOnce() {
         let unknown = call(1, 0, .increment(by: 1))
         expect([unknown, call(2, 1, 2, .increment(by: 1), .integer(2))], linearizable: true)
         expect([unknown, call(2, 1, 2, .increment(by: 1), .integer(1)), call(2, 3, 4, .get, .value("2"))], linearizable: true)
@@ -110,7 +110,7 @@ struct HandWrittenTests {
         #expect(verdicts.map(\.verdict.isLinearizable) == [false, true])
     }
 
-    @Test func anExplanationNamesTheCallThatDoesNotFit() throws {
+    @Test func counterexampleNamesTheNonLinearizableCall() throws {
         let verdict = Checker(KeyModel()).check([
             call(1, 0, 1, .set("x"), .done), call(1, 2, 3, .set("y"), .done), call(2, 4, 9, .get, .value("x")),
             call(3, 5, 10, .append("z"), .integer(2)),
@@ -128,7 +128,7 @@ struct HandWrittenTests {
     }
 
     /// Twenty appends have too many orders to try them all.
-    @Test func laterReadsPruneSearchOverUnknownAppends() {
+    @Test func laterReadsPruneSearchOverIndeterminateAppends() {
         let unknown = (0..<20).map { call($0, 0, .append("(\($0))")) }
         let reads = [call(20, 10, 11, .get, .value("(3)")), call(21, 12, 13, .get, .value("(3)(7)"))]
         #expect(Checker(KeyModel(), stepsMax: 100).check(unknown + reads).isLinearizable)

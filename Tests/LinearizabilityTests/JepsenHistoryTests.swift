@@ -21,7 +21,7 @@ struct JepsenHistoryTests {
         "agree with ours",
         .enabled(if: !KnownHistories.verdicts.isEmpty, "DECREE_SHARED names no folder with histories/verdicts.tsv"),
         arguments: KnownHistories.verdicts)
-    func agree(file: String, isLinearizable: Bool) throws {
+    func verdictsMatchKnownJepsenResults(file: String, isLinearizable: Bool) throws {
         let text = try String(contentsOfFile: #require(KnownHistories.folder) + file, encoding: .utf8)
         let history = try JepsenHistory(parsing: text)
         let verdict = Checker(KeyModel()).check(history.operations)

@@ -5,14 +5,14 @@ import Testing
 @Suite("Random histories")
 struct RandomHistoryTests {
     @Test("of a simulated register are linearizable, of any size", arguments: UInt64(1)...20)
-    func simulated(seed: UInt64) {
+    func simulatedRegisterHistoriesAreLinearizable(seed: UInt64) {
         var register = SimulatedRegister(clients: 6, calls: 400, unknownsPerMille: 30, generator: SplitMix64(seed: seed))
         let verdict = Checker(KeyModel()).check(register.history())
         #expect(verdict.isLinearizable, "seed \(seed): \(verdict)")
     }
 
     @Test("with a read of a value that was overwritten long before are not", arguments: UInt64(1)...20)
-    func stale(seed: UInt64) throws {
+    func historyWithStaleReadIsNotLinearizable(seed: UInt64) throws {
         var register = SimulatedRegister(clients: 6, calls: 400, unknownsPerMille: 30, generator: SplitMix64(seed: seed))
         var history = register.history()
         // A value that was written and acknowledged in the first quarter is read again in the last.
@@ -26,7 +26,7 @@ struct RandomHistoryTests {
     }
 
     @Test("of a few calls are judged as by trying every order", arguments: UInt64(1)...8, [false, true])
-    func tiny(seed: UInt64, onlyGetsAndSets: Bool) {
+    func verdictsOnSmallHistoriesMatchBruteForce(seed: UInt64, onlyGetsAndSets: Bool) {
         var generator = SplitMix64(seed: seed)
         var counts = [true: 0, false: 0]
         for round in 0..<500 {
@@ -89,7 +89,7 @@ struct RandomHistoryTests {
 @Suite("Large histories of one key")
 struct LargeHistoryTests {
     @Test("with dozens of clients are judged in bounded steps", arguments: [(32, 4_000), (64, 2_000), (12, 6_000)])
-    func manyClients(clients: Int, calls: Int) {
+    func historiesWithDozensOfClientsAreCheckedWithinStepLimit(clients: Int, calls: Int) {
         var register = SimulatedRegister(
             clients: clients, calls: calls, unknownsPerMille: 20, generator: SplitMix64(seed: UInt64(clients)))
         let verdict = Checker(KeyModel()).check(register.history())
@@ -103,7 +103,7 @@ struct LargeHistoryTests {
         #expect(Checker(KeyModel(), stepsMax: 100_000).check(writes + reads).isNotLinearizable)
     }
 
-    @Test func unobservedUnknownWritesDoNotExhaustStepLimit() {
+    @Test func unobservedIndeterminateWritesDoNotExhaustStepLimit() {
         var calls = (0..<300).map { call(1_000 + $0, UInt64($0), .set("unseen \($0)")) }
         for round in 0..<1_000 as Range<UInt64> {
             let time = 1_000 + 10 * round
@@ -116,7 +116,7 @@ struct LargeHistoryTests {
         #expect(verdict.isNotLinearizable, "\(verdict)")
     }
 
-    @Test func aHundredUnknownIncrementsAreCounted() {
+    @Test func hundredIndeterminateIncrementsEachApplyAtMostOnce() {
         var calls = (0..<100).map { call(1_000 + $0, 0, .increment(by: 1)) }
         calls += (0..<500 as Range<UInt64>).map {
             call(1, 10 + 2 * $0, 11 + 2 * $0, .increment(by: 1), .integer(Int64($0 + 1 + min(100, $0))))

@@ -48,7 +48,7 @@ import Testing
     }
 
     private func missing(_ report: String) throws -> [String] {
-        Readiness.doubts(try JSONDecoder().decode(StatusDocument.self, from: Data(report.utf8)), settings: ClusterSettings())
+        Readiness.suspectShardReasons(try JSONDecoder().decode(StatusDocument.self, from: Data(report.utf8)), settings: ClusterSettings())
             .map { "\($0.key): \($0.value)" }
     }
 
@@ -80,7 +80,7 @@ import Testing
         #expect(found.map { $0.contains(cause) } == [true])
     }
 
-    @Test func aBackupFromTheFutureHasNoAge() {
+    @Test func backupDatedFarInFutureHasUnknownAge() {
         let now: UInt64 = 1_800_000_000_000
         #expect([now - 5000, now + 5000, now + 86_400_000].map { BackupAge(until: $0, now: now)?.milliseconds } == [5000, 0, nil])
     }
@@ -97,7 +97,7 @@ import Testing
         #expect(cluster.backupAgeSeconds == 500)
     }
 
-    @Test func aShardWithoutAnyTableNeedsASalvage() throws {
+    @Test func salvageIsAdvisedIfNoReplicaHasAnIntactTable() throws {
         let fetching = #""fetching": { "slot": 0, "storedBytes": 0, "byteCount": 0 },"#
         let found = try findings((1...3).map { status("dc\($0)", role: "follower", leader: nil, more: fetching) }, withAdvice: true)
         #expect(found.map { $0.hasPrefix("failure: shard1 has no sound table") } == [true])
@@ -116,7 +116,7 @@ import Testing
         #expect(found.contains { $0.contains("--node dc3.") }, "\(found)")
     }
 
-    @Test func aReplicaThatChecksItsTableIsNotLost() throws {
+    @Test func replicaCheckingItsTableIsNotReportedAsLost() throws {
         let checking = status("dc3", role: "none", more: #""isCheckingTable": true, "checkProgress": "step 2 of 4","#)
         let found = try findings([status("dc1", role: "leader"), status("dc2", role: "follower"), checking])
         #expect(found == ["warning: D3 (dc3) checks its replica of shard1: step 2 of 4."])
@@ -196,7 +196,7 @@ import Testing
             ])
     }
 
-    @Test func aFullDiskStopsWritesOnlyWhereItsNodeLeads() throws {
+    @Test func fullDiskIsFailureAtLeaderAndWarningAtFollower() throws {
         let full = #""hasRoom": false,"#
         let (leader, follower) = (status("dc1", role: "leader"), status("dc2", role: "follower"))
         #expect(
@@ -207,7 +207,7 @@ import Testing
                 == "failure: shard1 refuses writes: the disk of its leader has no room, and no other node can take over.")
     }
 
-    @Test func aStuckTableIsAFailureAtTheLeader() throws {
+    @Test func stalledTableIsFailureAtLeaderAndWarningAtFollower() throws {
         let stuck = #""tableStallMilliseconds": 6000,"#
         let reports = [status("dc1", role: "leader", more: stuck), status("dc2", role: "follower", more: stuck)]
         #expect(
@@ -218,7 +218,7 @@ import Testing
         #expect(try missing(reports[0]) == ["shard1: its table has made no progress for 6000 ms"])
     }
 
-    @Test func slowAndHungDisksAreNamed() throws {
+    @Test func slowAndHungDisksAreReported() throws {
         let (leader, hung) = (status("dc1", role: "leader"), #""unsyncedMilliseconds": 3200,"#)
         let third = status("dc3", role: "follower", more: hung)
         #expect(

@@ -23,6 +23,6 @@ import Testing
               d: { keys: "d*", leader: n2 }
             """
         let cluster = try ClusterFile.parse(text, file: "cluster.yaml")
-        #expect(LoopPlacement(count: 2, cluster, node: cluster.nodes[0].id).owners == [0, 0, 1, 1])
+        #expect(LoopPlacement(count: 2, cluster, node: cluster.nodes[0].id).loopIndexes == [0, 0, 1, 1])
     }
 }

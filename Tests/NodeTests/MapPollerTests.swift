@@ -6,7 +6,7 @@ import DecreeShardState
 import Testing
 
 @Suite struct MapPollerTests {
-    @Test(arguments: [0, 1, 2]) func onlyANodeWithTheNewestCopyFillsAnEmptyMap(peerEpoch: Int) {
+    @Test(arguments: [0, 1, 2]) func emptyMapIsInitializedOnlyByNodeWithNewestEpoch(peerEpoch: Int) {
         var poller = MapPoller(beginningWith: ClusterMap(epoch: ClusterMap.firstEpoch, rows: ClusterRows(values: [:])))
         _ = poller.poll()
         let step = poller.received(.outcome(.values([nil, nil, nil])), peerEpoch: peerEpoch) { _ in }

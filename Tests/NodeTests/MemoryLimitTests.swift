@@ -13,7 +13,7 @@ import Testing
             ("5:cpu:/x\n4:memory:/x\n", ["memory/memory.limit_in_bytes": "1073741824\n"], 128),
             ("4:memory:/\n", ["memory/memory.limit_in_bytes": "9223372036854771712\n"], 256),
         ] as [(String, [String: String], Int)])
-    func theDefaultCacheFitsTheLowestLimit(groups: String, files: [String: String], mebibytes: Int) {
+    func defaultCacheSizeFollowsLowestCgroupMemoryLimit(groups: String, files: [String: String], mebibytes: Int) {
         let limit = MemoryLimit { $0 == "/proc/self/cgroup" ? groups : files[String($0.dropFirst("/sys/fs/cgroup/".count))] }
         #expect(limit.defaultCacheBytes == mebibytes << 20)
     }

@@ -8,7 +8,8 @@ import Testing
 
     init() throws { closed = try Users(text: "user default on >secret +@all") }
 
-    private func refuses(_ files: Users, over current: Users? = nil, login: LoginRule = .keepsPassword, host: String = "0.0.0.0") throws
+    private func refuses(_ files: Users, over current: Users? = nil, login: PasswordPolicy = .requiresPassword, host: String = "0.0.0.0")
+        throws
         -> Bool
     {
         let text = """
@@ -26,14 +27,14 @@ import Testing
     @Test func aclLoadDropsPasswordOnlyIfLoginRuleAllows() throws {
         let open = try Users(text: "user default on nopass +@all")
         #expect(try [refuses(.unrestricted), refuses(open)] == [true, true])
-        #expect(try [refuses(.unrestricted, login: .followsFiles), refuses(open, login: .followsFiles)] == [true, false])
-        #expect(try [refuses(.unrestricted, login: .mayBeOpen), refuses(open, login: .mayBeOpen)] == [false, false])
+        #expect(try [refuses(.unrestricted, login: .decidedByClusterFile), refuses(open, login: .decidedByClusterFile)] == [true, false])
+        #expect(try [refuses(.unrestricted, login: .allowsNoPassword), refuses(open, login: .allowsNoPassword)] == [false, false])
     }
 
     @Test func aclLoadThatExposesNothingIsAllowed() throws {
         #expect(try !refuses(closed))
         #expect(try !refuses(.unrestricted, over: .unrestricted))
         #expect(try !refuses(.unrestricted, host: "127.0.0.1"))
-        #expect(try !refuses(.unrestricted, login: .followsFiles, host: "127.0.0.1"))
+        #expect(try !refuses(.unrestricted, login: .decidedByClusterFile, host: "127.0.0.1"))
     }
 }

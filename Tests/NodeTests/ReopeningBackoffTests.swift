@@ -3,7 +3,7 @@ import DecreePaxos
 import Testing
 
 @Suite struct ReopeningBackoffTests {
-    @Test func anOversizedBatchReopensAReplicaAgainOnlyAfterProgress() {
+    @Test func replicaReopensAtMostOncePerOversizedBatch() {
         var pace = ReopeningBackoff()
         let claims = [0, 0, 7, 7, 7, 9].map { pace.claimReopening(forBatchAfter: Slot($0)) }
         #expect(claims == [true, false, true, false, false, true])

@@ -19,17 +19,17 @@ import Testing
         try Data([1]).write(to: URL(fileURLWithPath: "\(directory)/\(folder)/ledger.sqlite"))
     }
 
-    @Test func atMostThreeReplicasOfAShardAreSetAside() throws {
-        for folder in ["a", "\(ReplicaPaths.setAsidePrefix)0/other"] { try makeReplica(folder) }
+    @Test func atMostThreeOldReplicaFoldersAreArchivedPerShard() throws {
+        for folder in ["a", "\(ReplicaPaths.quarantineFolderPrefix)0/other"] { try makeReplica(folder) }
         for count in 1...3 {
-            try makeReplica("\(ReplicaPaths.setAsidePrefix)\(count)/a")
-            #expect(ReplicaFolders(in: directory).canSetAside(shard) == (count < 3))
+            try makeReplica("\(ReplicaPaths.quarantineFolderPrefix)\(count)/a")
+            #expect(ReplicaFolders(in: directory).canQuarantine(shard) == (count < 3))
         }
     }
 
     /// `/proc` stands in for the volume, since it is a separate file system on every machine.
-    @Test func aReplicaOnAVolumeOfItsOwnIsNotSetAside() throws {
+    @Test func replicaFolderOnSeparateVolumeIsNotArchived() throws {
         try FileManager.default.createSymbolicLink(atPath: directory + "/a", withDestinationPath: "/proc")
-        #expect(!ReplicaFolders(in: directory).canSetAside(shard))
+        #expect(!ReplicaFolders(in: directory).canQuarantine(shard))
     }
 }

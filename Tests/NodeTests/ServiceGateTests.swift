@@ -5,7 +5,7 @@ import Testing
 
 /// The node dc3 of three, with the shards a and b. Each test begins with replicas that vote and are current.
 @Suite struct ServiceGateTests {
-    private var gate = ServiceGate()
+    private var gate = InServiceCheck()
     private var status: StatusDocument
 
     init() throws {
@@ -37,7 +37,7 @@ import Testing
     private mutating func expect(
         inService: Bool, silent: [String] = [], awaitsUsers: Bool = false, _ location: SourceLocation = #_sourceLocation
     ) {
-        let blockers = gate.blockers(status, Readiness.Gaps(shards: silent.map { ($0, "silent") }, awaitsUsers: awaitsUsers))
+        let blockers = gate.blockers(status, Readiness.Failures(shards: silent.map { ($0, "silent") }, awaitsUsers: awaitsUsers))
         #expect(blockers.isEmpty == inService, "\(blockers)", sourceLocation: location)
     }
 
@@ -58,7 +58,7 @@ import Testing
         expect(inService: true)
     }
 
-    @Test mutating func lostShardBlocksServiceOnlyOnceItAnswersAgain() {
+    @Test mutating func lostReplicaKeepsNodeOutOfServiceOnlyIfItsShardResponds() {
         status.shards[0].role = "stranger"
         status.shards[0].leader = nil
         status.peers[1].path = "down"
@@ -66,7 +66,7 @@ import Testing
         expect(inService: false)
     }
 
-    @Test(arguments: [false, true]) mutating func voterIgnoresSilentShardImmediatelyAndNonVoterLater(votes: Bool) {
+    @Test(arguments: [false, true]) mutating func unresponsiveShardBlocksServiceOnlyBrieflyAndOnlyAtNonVoter(votes: Bool) {
         status.shards[0].members?[0].isVoter = votes
         status.shards[0].stalenessMilliseconds = nil
         expect(inService: false)
@@ -90,14 +90,14 @@ import Testing
         expect(inService: false)
     }
 
-    @Test mutating func aShardOfItsOwnDoesNotKeepACutOffNodeInService() {
+    @Test mutating func isolatedNodeIsOutOfServiceEvenIfItLeadsAShard() {
         status.shards[0].role = "leader"
         expect(inService: true)
         for index in 0..<2 { status.peers[index].path = "down" }
         expect(inService: false, silent: ["b"])
     }
 
-    @Test mutating func aStartingNodeHasToReachEachPeerOnce() {
+    @Test mutating func startingNodeIsInServiceOnceItHasReachedEachPeer() {
         status.uptimeSeconds = 1
         status.peers[1].hearsByTCP = false
         expect(inService: false)
@@ -125,7 +125,7 @@ import Testing
         expect(inService: true)
     }
 
-    @Test mutating func aWitnessNeedsNoTableAndALeftoverReplicaNoVote() {
+    @Test mutating func witnessAndLeftoverReplicaDoNotBlockService() {
         status.shards[0].isWitness = true
         status.shards[0].stalenessMilliseconds = nil
         status.shards[1].role = "stranger"

@@ -29,7 +29,7 @@ import Testing
         #expect(findings.count == 6 && findings.allSatisfy { $0.severity == .intact }, "\(findings)")
     }
 
-    @Test func keysWithoutAShardAreNamed() throws {
+    @Test func keyRangesWithoutAShardAreReported() throws {
         let (findings, code) = try check(cluster(["A", "B", "C"], ["b*", "c*", "x..z"]))
         #expect(findings == ["note     no shard has the keys before 'b', from 'd' to before 'x', from 'z' on: they are refused"])
         #expect(code == 0)
@@ -58,7 +58,7 @@ import Testing
             try Data(text.utf8).write(to: URL(filePath: folder + name))
         }
         var check = StartCheck(configurationPath: folder + "c", nodeName: nil, directory: nil)
-        await check.addAccess(configurationPath: folder + "c", nodeName: nil)
+        await check.addAccessFindings(configurationPath: folder + "c", nodeName: nil)
         return check.findings.filter { $0.severity != .intact }.map { $0.description.replacing(folder, with: "") }
     }
 
@@ -107,7 +107,7 @@ import Testing
         ("peer: 127.0.0.1:7102, client: 127.0.0.1:7002, listen: '::'", "[::]:7002"),
         ("peer: 127.0.0.1:7102, client: 192.0.2.1:7002, listen: 127.0.0.1", "192.0.2.1:7002"),
     ])
-    func anAddressBeyondLoopbackNeedsUsers(fields: String, address: String) throws {
+    func nonLoopbackAddressWithoutUsersFailsCheck(fields: String, address: String) throws {
         for node in [nil, "n0"] {
             let (findings, code) = try check(cluster(secondNode: fields), node: node)
             #expect(findings.joined().hasPrefix("PROBLEM  the cluster file has no users, so everybody who reaches \(address) could"))
@@ -123,7 +123,7 @@ import Testing
     func loopbackNeedsNoUsers(fields: String) throws { #expect(try check(cluster(secondNode: fields)) == ([], 0)) }
 
     @Test(arguments: [("", true), ("tls: { certificates: c, plain: accept }", true), ("tls: c", false)])
-    func peersWithoutCertificatesAreNamed(tls: String, isNamed: Bool) throws {
+    func unauthenticatedPeerPortIsReported(tls: String, isNamed: Bool) throws {
         let text = cluster(secondNode: "peer: 192.0.2.1:7102, client: 127.0.0.1:7002", "users-file: u\n" + tls)
         let warning = "note     peers are not authenticated, so everybody who reaches 192.0.2.1:7102 can read and write"
         #expect(try check(text).findings.contains { $0.hasPrefix(warning) } == isNamed)

@@ -13,7 +13,7 @@ import Testing
         try text.write(toFile: path, atomically: true, encoding: .utf8)
         defer { unlink(path) }
         var check = StartCheck(configurationPath: path, nodeName: nil, directory: nil)
-        await check.addAccess(configurationPath: path, nodeName: nil)
+        await check.addAccessFindings(configurationPath: path, nodeName: nil)
         return check.exitCode == 0 ? nil : check.findings.map { $0.description.replacing(path, with: "FILE") }.joined(separator: "\n")
     }
 
@@ -39,7 +39,7 @@ import Testing
         #expect(!problem.contains("sesame"))
     }
 
-    @Test func invisibleCharacterIsNamed() async throws {
+    @Test func errorNamesInvisibleCharacterAndItsPosition() async throws {
         #expect(try await problem(ofUsers: "user\u{2003}a off")?.contains("line 7 has an invisible character (U+2003) in column 7") == true)
     }
 }

@@ -31,7 +31,7 @@ private let n5 = NodeID(rawValue: 5)
 
     /// The new member's log begins with its own snapshot, so n5 needs one too if it is behind.
     private func catchUp(_ fixture: inout Fixture) {
-        if fixture[n5].awaitsSnapshot != nil { fixture.install(from: n2, at: n5) }
+        if fixture[n5].snapshotNeeded != nil { fixture.install(from: n2, at: n5) }
     }
 
     @Test(arguments: [false, true]) func returningMemberFollowsLeaderThatJoinedMeanwhile(isRestarted: Bool) throws {

@@ -14,7 +14,7 @@ import Testing
         #expect([5, 6, 11, 16, 100].map { factor.value(at: at($0)) } == [8, 4, 2, 1, 1])
     }
 
-    @Test func backoffSettlesAtThePowerOfTwoThatIsNeeded() {
+    @Test func backoffConvergesToSmallestSufficientPowerOfTwo() {
         var factor = BackoffFactor.timeouts
         for second: Int64 in 0..<20 { factor.recordFailure(needing: 3, at: at(second)) }
         #expect(factor.value(at: at(20)) == 4)
@@ -74,14 +74,14 @@ import Testing
         var fixture = try preferringFirst()
         try fixture.run(for: 5000)
         try #require(fixture[n1].leads != nil)
-        fixture.starvation[n1] = 8
+        fixture.starvationFactor[n1] = 8
         fixture.propose(["a"], at: n1)
         try fixture.run(for: 1000)
         #expect(fixture[n1].leads == nil)
         let successor = try #require(fixture.groups.first(where: \.isReadable)?.leads)
         try fixture.run(for: 10_000)
         #expect(fixture[successor.node].leads == successor)
-        fixture.starvation[n1] = nil
+        fixture.starvationFactor[n1] = nil
         try fixture.run(for: 3000)
         #expect(fixture[n1].leads != nil)
     }
@@ -91,7 +91,7 @@ import Testing
         var fixture = try preferringFirst()
         try fixture.run(for: 10_000)
         let ballot = try #require(fixture[n1].leads)
-        fixture.starvation = [n1: 8, n2: 2, n3: 2]
+        fixture.starvationFactor = [n1: 8, n2: 2, n3: 2]
         fixture.propose(["a"], at: n1)
         try fixture.run(for: 10_000)
         #expect(fixture[n1].leads == ballot)

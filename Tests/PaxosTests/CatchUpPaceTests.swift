@@ -9,7 +9,7 @@ struct CatchUpPaceTests {
         return try (0..<beats).map { _ in
             let count = min(10, fixture[n1].proposalCapacity)
             fixture.propose(Array(repeating: "a", count: count), at: n1)
-            fixture.step(n3, .applied(upTo: min(fixture[n3].handedUpTo, fixture[n3].appliedUpTo.advanced(by: speed))))
+            fixture.step(n3, .applied(upTo: min(fixture[n3].queuedForApplyUpTo, fixture[n3].appliedUpTo.advanced(by: speed))))
             try fixture.beat(n1, times: 1)
             return count
         }

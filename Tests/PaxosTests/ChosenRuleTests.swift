@@ -33,7 +33,7 @@ import Testing
         func heartbeat(_ fixture: inout Fixture) {
             let heartbeat = Heartbeat(
                 ballot: ballot, ballotFirstSlot: Slot(8), chosenUpTo: Slot(7), sentAt: fixture.now, lease: .zero, lastAcknowledged: .none,
-                answeredProbe: nil)
+                echoedProbe: nil)
             fixture.handle(.heartbeat(heartbeat), from: n2, at: n1)
         }
         #expect(asked(heartbeat) == [n2])
@@ -55,7 +55,7 @@ import Testing
         #expect(fixture[n1].proposalCapacity == 1)
     }
 
-    @Test func aLeaderHoldsABoundedNumberOfBytes() throws {
+    @Test func leaderStopsProposingAtItsLogByteLimit() throws {
         var settings = Settings()
         settings.leaderLogBytesMax = 4000
         settings.retainedBytesMax = 0
@@ -89,7 +89,7 @@ import Testing
     }
 
     /// The leader continues with the other replicas, and its entries pile up here during a slow fetch.
-    @Test func aReplicaThatLacksChosenSlotsHoldsABoundedNumberOfBytes() throws {
+    @Test func inMemoryLogOfReplicaWithGapIsBounded() throws {
         var settings = Settings()
         settings.leaderLogBytesMax = 1000
         var fixture = try Fixture(settings: settings)
@@ -106,7 +106,7 @@ import Testing
         #expect(fixture[n1].lastSlot == last, "what it holds already comes again")
     }
 
-    @Test(arguments: [3000, Int.max]) func aFollowerWhoseTableLagsHoldsABoundedNumberOfBytes(followerLogBytesMax: Int) throws {
+    @Test(arguments: [3000, Int.max]) func inMemoryLogOfFollowerWithStalledTableIsBounded(followerLogBytesMax: Int) throws {
         var settings = Settings()
         settings.followerLogBytesMax = followerLogBytesMax
         var fixture = try Fixture(settings: settings)
@@ -157,7 +157,7 @@ import Testing
         }
         fixture.handle(accept(1), from: n2, at: n1)
         fixture.pass(fixture.settings.electionTimeout)
-        fixture.handle(.prepare(Prepare(ballot: new, from: Slot(1), released: nil)), from: n3, at: n1)
+        fixture.handle(.prepare(Prepare(ballot: new, from: Slot(1), releasedBallot: nil)), from: n3, at: n1)
         try fixture.sync(n1)
         fixture.mail = []
         let output = fixture.handle(accept(2), from: n2, at: n1)

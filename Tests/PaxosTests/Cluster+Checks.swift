@@ -28,19 +28,19 @@ extension Cluster {
     /// Within the lease that it has granted, a replica promises no other ballot, and does not become a candidate, unless the lease was
     /// released. This also holds for grants from before a restart. The replica may still follow a leader that others have elected.
     func checkGranted(_ index: Int, promised: Ballot, _ input: Input, _ output: Output) throws {
-        var released: Ballot?
+        var releasedBallot: Ballot?
         var hasPrepare = false
         if case .received(let envelope) = input {
             switch envelope.message {
-            case .prepare(let message): (released, hasPrepare) = (message.released, true)
-            case .handover(let message): released = message.ballot
+            case .prepare(let message): (releasedBallot, hasPrepare) = (message.releasedBallot, true)
+            case .handover(let message): releasedBallot = message.ballot
             default: break
             }
         }
         guard hasPrepare || output.notices.contains(.isCandidate(promised)) else { return }
         let (ballot, until) = nodes[index].granted
         try check(
-            ballot == released || time >= until,
+            ballot == releasedBallot || time >= until,
             "\(nodes[index].node) promises \(promised) within the lease that it granted to \(ballot)")
         // A released lease stays released.
         nodes[index].granted = (.zero, 0)
@@ -48,7 +48,7 @@ extension Cluster {
 
     private func noteGrant(_ message: HeartbeatReply, _ index: Int) {
         let holder = nodes[self.index(message.ballot.node)]
-        guard settings.leasedReads, holder.group?.leads == message.ballot else { return }
+        guard settings.usesLeases, holder.group?.leads == message.ballot else { return }
         let until = holder.time(message.sentAt + askedLease)
         if nodes[index].granted.ballot != message.ballot || nodes[index].granted.until < until {
             nodes[index].granted = (message.ballot, until)
@@ -57,16 +57,16 @@ extension Cluster {
 
     /// A quorum read may be answered once a quorum has confirmed a heartbeat that was sent no earlier than the read began.
     func checkReads(_ index: Int) throws {
-        guard let group = nodes[index].group, group.isReadable, let confirmedAt = group.confirmedAt else { return }
+        guard let group = nodes[index].group, group.isReadable, let quorumConfirmedAt = group.quorumConfirmedAt else { return }
         let node = nodes[index].node
         for read in reads where read.node == node && read.life == nodes[index].lifeCount && read.ballot == group.promised {
-            guard confirmedAt >= read.startedLocally else { continue }
+            guard quorumConfirmedAt >= read.startedLocally else { continue }
             readsAnswered += 1
             try check(
                 group.appliedUpTo >= read.needs,
                 "\(node) answers a confirmed read at slot \(group.appliedUpTo), but \(read.needs) had been acknowledged before")
         }
-        reads.removeAll { $0.node == node && confirmedAt >= $0.startedLocally }
+        reads.removeAll { $0.node == node && quorumConfirmedAt >= $0.startedLocally }
     }
 
     func checkLearned(_ index: Int) throws {

@@ -83,7 +83,7 @@ extension Cluster: FaultSource {
     /// Nodes disagree on the setting, and leadership moves while read leases are in force.
     private func disturbHolders() throws {
         guard hasFaults, settings.reads == .everywhere, distance?.isTrue(perMille: 50) == true, let node = distance?.pick(members),
-            let input = distance?.pick([Input.readsChanged(.lease), .readsChanged(.everywhere), .handoverWanted, .pauseNoticed])
+            let input = distance?.pick([Input.readsChanged(.lease), .readsChanged(.everywhere), .handoverWanted, .machinePauseDetected])
         else { return }
         try feed(input, to: node)
     }

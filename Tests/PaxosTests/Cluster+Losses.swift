@@ -58,7 +58,7 @@ extension Cluster {
     /// Asks one peer after the other for a snapshot, over a slow link.
     func fetchSnapshot(_ node: NodeID) {
         let index = index(node)
-        guard let need = nodes[index].group?.awaitsSnapshot else { return }
+        guard let need = nodes[index].group?.snapshotNeeded else { return }
         let peer = losses.isTrue(perMille: 500) ? need.peer : losses.pick(members)
         let at = time + losses.number(1...400 * Faults.millisecond)
         let server = nodes[self.index(peer)]
@@ -77,7 +77,7 @@ extension Cluster {
 
     func install(_ table: TableModel, at node: NodeID) throws {
         let index = index(node)
-        guard let need = nodes[index].group?.awaitsSnapshot else { return }
+        guard let need = nodes[index].group?.snapshotNeeded else { return }
         guard nodes[index].pausedUntil <= time else {
             return schedule(at: nodes[index].pausedUntil, of: index) { try $0.install(table, at: node) }
         }

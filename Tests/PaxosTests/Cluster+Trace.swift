@@ -19,7 +19,7 @@ extension Cluster {
         case .streamClosed(let node): "loses its stream to \(node)"
         case .streamsChanged(let nodes): "has streams with \(nodes)"
         case .readsChanged(let reads): "is told to read by \(reads)"
-        case .pauseNoticed: "notices a pause"
+        case .machinePauseDetected: "notices a pause"
         case .confirmationWanted: "is asked to confirm"
         case .longCommandAnnounced: "expects a long command"
         case .wakeWanted: "is woken"
@@ -45,7 +45,7 @@ extension Cluster {
         case .chosenEntries(let message): "chosenEntries(\(message.first)+\(message.entries.count))"
         case .handover(let message): "handover(\(message.ballot))"
         case .mark(let message): "mark(\(message.ballot), up to \(message.upTo))"
-        case .readGrant(let message): "readGrant(\(message.ballot), needs \(message.needs))"
+        case .readGrant(let message): "readGrant(\(message.ballot), needs \(message.requiredSlot))"
         }
     }
 }

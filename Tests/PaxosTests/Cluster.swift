@@ -62,9 +62,9 @@ final class Cluster {
         var settings = Settings()
         settings.alpha = random.pick([8, 32, 128])
         settings.messageBytesMax = random.pick([200, 1000, 1 << 20])
-        settings.flightBytesMax = settings.messageBytesMax * random.pick([4, 100])
+        settings.bytesInFlightMax = settings.messageBytesMax * random.pick([4, 100])
         settings.retainedEntriesMax = random.pick([4, 50, 4096])
-        settings.applyingEntriesMax = random.pick([32, 256, 4096])
+        settings.applyQueueEntriesMax = random.pick([32, 256, 4096])
         settings.reads = random.isTrue(perMille: 150) ? .quorum : .lease
         if isDistant { distance = SeededRandom(seed: Checksum.combine(seed, 1)) }
         if distance?.isTrue(perMille: 700) == true { settings.reads = .everywhere }

@@ -32,7 +32,7 @@ extension Message {
 
     @Test func promiseIsSentOnlyOnceItIsDurable() throws {
         var fixture = try Fixture()
-        let output = fixture.handle(.prepare(Prepare(ballot: old, from: Slot(1), released: nil)), from: n2, at: n1)
+        let output = fixture.handle(.prepare(Prepare(ballot: old, from: Slot(1), releasedBallot: nil)), from: n2, at: n1)
         #expect(output.write?.promise == old)
         #expect(!fixture.mail.contains { $0.message.isPromise })
         try fixture.sync(n1)
@@ -60,7 +60,7 @@ extension Message {
 
     @Test func applyBacklogDrainsAsTheTableApplies() throws {
         var settings = Settings()
-        settings.applyingEntriesMax = 2
+        settings.applyQueueEntriesMax = 2
         var fixture = try Fixture(settings: settings)
         fixture.stuck = [n1]
         let entries = (1...3).map { entry(old, "\($0)") }
@@ -126,13 +126,13 @@ extension Message {
         fixture.propose(["a"], at: n1)
         try fixture.settle()
         let start = fixture.now
-        for _ in 0..<300 where fixture[n1].status.owesChosenIndex {
+        for _ in 0..<300 where fixture[n1].status.hasUnsavedChosenIndex {
             fixture.now = fixture.now + .milliseconds(10)
-            fixture.groups[0].stretchChosenDelay(waitingLedgers: count)
+            fixture.groups[0].scaleChosenIndexWriteDelay(waitingLedgers: count)
             fixture.tick(n1)
             try fixture.settle()
         }
-        #expect(fixture.now - start == fixture.settings.chosenPersistDelay * factor)
+        #expect(fixture.now - start == fixture.settings.chosenIndexWriteDelay * factor)
     }
 
     @Test func aChosenIndexCoversOnlyWhatWasAcceptedAtItsBallot() throws {
@@ -163,7 +163,7 @@ extension Message {
             from: n2, at: n1)
         try fixture.sync(n1)
         fixture.pass(fixture.settings.electionTimeout)
-        fixture.handle(.prepare(Prepare(ballot: new, from: Slot(1), released: nil)), from: n3, at: n1)
+        fixture.handle(.prepare(Prepare(ballot: new, from: Slot(1), releasedBallot: nil)), from: n3, at: n1)
         try fixture.sync(n1)
         fixture.handle(.chosenEntries(ChosenEntries(first: Slot(1), entries: [entry(old, "a")], chosenUpTo: Slot(1))), from: n2, at: n1)
         try fixture.settle()
@@ -208,12 +208,12 @@ extension Message {
         try fixture.sync(n1)
         fixture.pass(settings.electionTimeout)
         fixture.mail = []
-        fixture.handle(.prepare(Prepare(ballot: new, from: Slot(1), released: nil)), from: n3, at: n1)
+        fixture.handle(.prepare(Prepare(ballot: new, from: Slot(1), releasedBallot: nil)), from: n3, at: n1)
         try fixture.sync(n1)
         let first = fixture.mail.compactMap(\.message.promise)
         fixture.mail = []
         // The candidate has caught up by one slot before it asks again.
-        fixture.handle(.prepare(Prepare(ballot: new, from: Slot(2), released: nil)), from: n3, at: n1)
+        fixture.handle(.prepare(Prepare(ballot: new, from: Slot(2), releasedBallot: nil)), from: n3, at: n1)
         #expect(fixture.mail.compactMap(\.message.promise) == first)
         #expect(first.count == 3)
     }
@@ -273,6 +273,6 @@ extension Message {
         .heartbeat(
             Heartbeat(
                 ballot: ballot, ballotFirstSlot: Slot(first), chosenUpTo: Slot(chosen), sentAt: now, lease: Settings().lease,
-                lastAcknowledged: told, answeredProbe: nil))
+                lastAcknowledged: told, echoedProbe: nil))
     }
 }

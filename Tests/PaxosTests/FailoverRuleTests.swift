@@ -80,7 +80,7 @@ struct FailoverRuleTests {
     @Test func closedLeaderStreamStartsElectionWhenTheGrantExpires() throws {
         var fixture = try busyGroup()
         for node in [n2, n3] { fixture.step(node, .streamClosed(n1)) }
-        #expect(fixture[n2].deadline == fixture.now + fixture.settings.grantSpan(for: Self.short))
+        #expect(fixture[n2].deadline == fixture.now + fixture.settings.grantDuration(for: Self.short))
         #expect(try failover(&fixture) == .milliseconds(82))
     }
 
@@ -138,7 +138,7 @@ struct FailoverRuleTests {
         #expect(fixture[n2].leads != nil)
     }
 
-    @Test func aHandoverNeedsNeitherATickNorAFetch() throws {
+    @Test func handoverCompletesWithoutTimerTickOrLogFetch() throws {
         var fixture = try busyGroup()
         fixture.propose(["a"], at: n1)
         fixture.step(n1, .handoverWanted)

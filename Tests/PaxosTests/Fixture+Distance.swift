@@ -73,7 +73,7 @@ extension Fixture {
 }
 
 extension Group {
-    func answersReads(at now: Instant) -> Bool { readStatus.leaseHolds(at: now) && status.readsUnder != nil }
+    func answersReads(at now: Instant) -> Bool { readStatus.leaseHolds(at: now) && status.readBallot != nil }
 }
 
 extension Envelope {

@@ -10,7 +10,9 @@ extension Fixture {
         for _ in 0..<milliseconds / 50 {
             pass(.milliseconds(50))
             for node in members {
-                carryOut(leases[node]?.tick(at: now, backoff: starvation[node] ?? 1, starvation: starvation[node] ?? 1), at: node, cutOff)
+                carryOut(
+                    leases[node]?.tick(at: now, backoff: starvationFactor[node] ?? 1, starvationFactor: starvationFactor[node] ?? 1),
+                    at: node, cutOff)
                 if now >= self[node].deadline { tick(node) }
                 try settle { envelope in
                     count += 1

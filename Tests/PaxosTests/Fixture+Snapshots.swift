@@ -17,7 +17,7 @@ extension Fixture {
 
     @discardableResult
     mutating func install(_ table: TableModel, at node: NodeID) -> Output {
-        let replayThrough = self[node].awaitsSnapshot?.replayThrough ?? table.slot
+        let replayThrough = self[node].snapshotNeeded?.replayThrough ?? table.slot
         return step(
             node, .snapshotInstalled(ledgers[index(node)].install(table, as: self[node].identity.memberID, replayThrough: replayThrough)))
     }

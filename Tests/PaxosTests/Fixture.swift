@@ -11,7 +11,7 @@ struct Fixture {
     /// Replicas whose table does not apply anything.
     var stuck: Set<NodeID> = []
     /// The starvation factor of each starved node. It is also that node's backoff factor.
-    var starvation: [NodeID: Int64] = [:]
+    var starvationFactor: [NodeID: Int64] = [:]
     var mail: [Envelope] = []
     var notices: [Notice] = []
     var applied: [[SlottedEntry]] = []
@@ -75,7 +75,8 @@ struct Fixture {
             state: ledger.state(node: node, appliedUpTo: table), appliedUpTo: table, rolledUpTo: rolledUpTo,
             firstMembers: placed ?? members,
             otherNodes: placed.map { placed in members.filter { !placed.contains($0) } } ?? [],
-            preferredLeader: nil, settings: settings, ticket: leases[node]?.ticket(9), earlierProcessesEndedBy: now - aloneFor, at: now)
+            preferredLeader: nil, settings: settings, heartbeatID: leases[node]?.heartbeatID(9), earlierProcessesEndedBy: now - aloneFor,
+            at: now)
     }
 
     func index(_ node: NodeID) -> Int { Int(node.rawValue) - 1 }
@@ -111,7 +112,8 @@ struct Fixture {
     mutating func step(_ node: NodeID, _ input: Input) -> Output {
         let index = index(node)
         leases[node]?.remove(&groups[index])
-        let output = groups[index].step(input, at: now, nodeBackoff: starvation[node] ?? 1, nodeStarvation: starvation[node] ?? 1)
+        let output = groups[index].step(
+            input, at: now, nodeBackoff: starvationFactor[node] ?? 1, nodeStarvation: starvationFactor[node] ?? 1)
         leases[node]?.add(groups[index])
         mail.append(contentsOf: output.messages)
         notices.append(contentsOf: output.notices)
@@ -160,7 +162,7 @@ struct Fixture {
 
     /// Waits until every replica's election timeout has passed, and lets `node` become a candidate first.
     mutating func elect(_ node: NodeID, losing isLost: (Envelope) -> Bool = { _ in false }) throws {
-        let backoff = groups.map { $0.ownBackoff(at: now) }.max() ?? 1
+        let backoff = groups.map { $0.ownBackoffFactor(at: now) }.max() ?? 1
         pass(settings.electionTimeout * backoff + settings.electionJitter)
         step(node, .ticked(random: 0))
         try settle(losing: isLost)

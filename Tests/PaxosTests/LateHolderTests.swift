@@ -23,7 +23,7 @@ import Testing
         if fault == .stalledLedger { fixture.stalled = [n3] }
         let pause = try fixture.write(at: n1, losing: fault.loses)
         #expect(pause > .zero && pause < fixture.settings.lease * 2)
-        #expect(fixture[n1].holders == fixture.members.dropFirst().filter { $0 != n3 })
+        #expect(fixture[n1].leaseHolders == fixture.members.dropFirst().filter { $0 != n3 })
         for _ in 0..<20 {
             try fixture.live(5, losing: fault.loses)
             #expect(try fixture.write(at: n1, losing: fault.loses) == .zero)
@@ -46,7 +46,7 @@ import Testing
 
     @Test func holderThatDelayedNoWriteRegainsItsLeaseImmediately() throws {
         var fixture = try Fixture.steady()
-        try fixture.wait(losing: { $0.involves(n3) }, until: { $0[n1].holders == [n2] })
+        try fixture.wait(losing: { $0.involves(n3) }, until: { $0[n1].leaseHolders == [n2] })
         try fixture.beat(n1, times: 1)
         #expect(fixture.answersReads(n3))
     }
@@ -58,12 +58,12 @@ import Testing
         try fixture.wait(until: { $0[n3].appliedUpTo == last })
         for _ in 0..<60 {
             try fixture.live(1) { $0.bringsEntries(to: n3) }
-            try #require(fixture[n1].holders == [n2])
+            try #require(fixture[n1].leaseHolders == [n2])
         }
         #expect(fixture[n1].chosenUpTo > last)
     }
 
-    @Test func aHolderWhoseTableIsStuckLosesItsLease() throws {
+    @Test func followerWithStalledTableLosesItsReadLease() throws {
         var fixture = try Fixture.steady()
         fixture.stuck = [n3]
         #expect(try fixture.write(at: n1) == .zero)
@@ -71,14 +71,14 @@ import Testing
         #expect(fixture.readers == [n1, n2])
     }
 
-    @Test func aHolderWithoutStreamsLosesItsLease() throws {
+    @Test func followerWithoutStreamToLeaderLosesItsReadLease() throws {
         var fixture = try Fixture.steady()
         fixture.step(n1, .streamsChanged(with: [n2]))
         try fixture.live(7)
         #expect(fixture.readers == [n1, n2])
     }
 
-    @Test func aHolderWithASlowerDiskLosesItsLease() throws {
+    @Test func followerWithSlowDiskLosesItsReadLease() throws {
         var fixture = try Fixture.steady()
         fixture.stalled = [n3]
         for _ in 0..<60 {

@@ -45,7 +45,7 @@ struct LedgerModel {
     /// - Parameter number: A random number for this start; 0 for a program that draws none.
     mutating func start(number: UInt32 = 0) {
         // The first boot with a random number also records the previous boot, which had none.
-        if number != 0, !boot.hasNumber, boot != .unknown { starts = [boot] }
+        if number != 0, !boot.hasRandomPart, boot != .unknown { starts = [boot] }
         boot = Boot(count: boot.count + 1, number: number)
         if number != 0 { starts.append(boot) }
     }

@@ -5,7 +5,7 @@ import Testing
 @Suite struct LevelRuleTests {
     private func levels(_ fixture: Fixture) -> [FeatureLevel] { fixture.members.map { fixture[$0].level } }
 
-    @Test func aLevelRisesOnceEveryMemberSupportsIt() throws {
+    @Test func featureLevelRisesOnceEveryMemberSupportsIt() throws {
         var fixture = try Fixture(supporting: .newest)
         try fixture.elect(n1)
         #expect(levels(fixture) == [.floor, .floor, .floor])
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// No older program can return: nodes refuse it.
-    @Test func levelRisesToTheFloorWhileOneMemberIsUnreachable() throws {
+    @Test func levelRisesToOldestSupportedWhileOneMemberIsUnreachable() throws {
         var fixture = try Fixture(supporting: .newest, beginsAtFloor: false)
         try fixture.live(60) { $0.to.node == n3 || $0.from.node == n3 }
         #expect(levels(fixture) == [.floor, .floor, .v1])
@@ -115,7 +115,7 @@ import Testing
     }
 
     /// The log may delete the settings' entry as soon as the table has it.
-    @Test func settingsAreRecordedWithTheNextAcceptance() throws {
+    @Test func chosenSettingsArePersistedWithNextAcceptedEntry() throws {
         var fixture = try Fixture(supporting: .newest)
         try fixture.elect(n1)
         try fixture.beat(n1, times: 2)
@@ -139,7 +139,7 @@ import Testing
         var group = Group(
             state: state, appliedUpTo: chosen, firstMembers: fixture.members, preferredLeader: nil, settings: fixture.settings,
             at: fixture.now)
-        let output = group.step(.ticked(random: 0), at: fixture.now + fixture.settings.chosenPersistDelay)
+        let output = group.step(.ticked(random: 0), at: fixture.now + fixture.settings.chosenIndexWriteDelay)
         #expect(output.write?.settings == [known])
         #expect(output.write?.chosenUpTo == chosen)
     }

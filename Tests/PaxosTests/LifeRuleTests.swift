@@ -4,7 +4,7 @@ import Testing
 /// Tests which incarnations and boots of a replica may send and receive messages.
 @Suite struct LifeRuleTests {
     private let ballot = Ballot(round: 7, node: n2)
-    private var prepare: Message { .prepare(Prepare(ballot: ballot, from: Slot(1), released: nil)) }
+    private var prepare: Message { .prepare(Prepare(ballot: ballot, from: Slot(1), releasedBallot: nil)) }
 
     private func makeBench() throws -> Fixture {
         var fixture = try Fixture()

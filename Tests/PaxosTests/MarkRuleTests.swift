@@ -16,7 +16,7 @@ import Testing
         return fixture.mail.filter(\.isMark).map(\.to.node)
     }
 
-    @Test(arguments: [ReadMode.lease, .quorum]) func onlyTheCommandsOriginLearnsItsSlotBeforeTheLeader(reads: ReadMode) throws {
+    @Test(arguments: [ReadMode.lease, .quorum]) func onlyOriginatingFollowerLearnsSlotBeforeLeader(reads: ReadMode) throws {
         var fixture = try Fixture.steady(reads: reads)
         let slot = try proposeUnheard(&fixture)
         #expect(fixture.groups.map(\.appliedUpTo) == [slot.previous, slot, slot.previous])
@@ -39,7 +39,7 @@ import Testing
         for origins in [[], [n2], []] { fixture.propose(["a"], at: n1, origins: origins) }
         try fixture.settle { $0.to.node == n1 }
         #expect(fixture[n2].chosenUpTo == start.next.next)
-        #expect(fixture[n1].openEntries(after: .none).map(\.slot) == [start.next, start.next.next])
+        #expect(fixture[n1].unchosenEntries(after: .none).map(\.slot) == [start.next, start.next.next])
     }
 
     @Test func lostMarkOnlyDelaysLearning() throws {
@@ -54,7 +54,7 @@ import Testing
         fixture.propose(["a"], at: n1)
         try fixture.settle { $0.to.node == n1 }
         let slot = fixture[n1].lastSlot
-        fixture.handle(.mark(Mark(ballot: Ballot(round: 9, node: n3), upTo: slot, holders: [])), from: n3, at: n2)
+        fixture.handle(.mark(Mark(ballot: Ballot(round: 9, node: n3), upTo: slot, leaseHolders: [])), from: n3, at: n2)
         #expect(fixture[n2].chosenUpTo < slot)
     }
 
@@ -63,7 +63,7 @@ import Testing
         #expect(try markedNodes(origins: [n2], &fixture).isEmpty)
         try fixture.settle { $0.to.node == n1 }
         let (ballot, slot) = (fixture[n1].promised, fixture[n1].lastSlot)
-        fixture.handle(.mark(Mark(ballot: ballot, upTo: slot, holders: [])), from: n1, at: n2)
+        fixture.handle(.mark(Mark(ballot: ballot, upTo: slot, leaseHolders: [])), from: n1, at: n2)
         for voted in [Ballot(round: 9, node: n1), ballot] {
             #expect(fixture[n2].chosenUpTo < slot)
             fixture.handle(
@@ -90,10 +90,10 @@ import Testing
     @Test func nothingIsMarkedWhileMembersChange() throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.step(n1, .membersWanted([n1, n2]))
-        try #require(fixture[n1].hasOpenProposals)
+        try #require(fixture[n1].hasUnchosenProposals)
         #expect(try markedNodes(origins: [n2], &fixture).isEmpty)
         try fixture.settle { $0.to.node == n1 }
-        fixture.handle(.mark(Mark(ballot: fixture[n1].promised, upTo: fixture[n1].lastSlot, holders: [])), from: n1, at: n2)
+        fixture.handle(.mark(Mark(ballot: fixture[n1].promised, upTo: fixture[n1].lastSlot, leaseHolders: [])), from: n1, at: n2)
         #expect(fixture[n2].configuration?.number == 1)
     }
 
@@ -107,7 +107,7 @@ import Testing
         #expect(fixture.applied[2].first { $0.slot == shown.slot }?.entry.content == .command(Array("a".utf8)))
     }
 
-    @Test func tableThatLacksAMarkedSlotIsStaleSinceTheMark() throws {
+    @Test func stalenessCountsFromMarkOfUnappliedSlot() throws {
         var fixture = try Fixture.steady(reads: .lease)
         let shownAt = fixture.now
         fixture.propose(["a"], at: n1, origins: [n2])
@@ -119,7 +119,7 @@ import Testing
     }
 
     /// The next leader's log ends below the old horizon.
-    @Test func aMarkThatIsNeverChosenDoesNotKeepTablesStale() throws {
+    @Test func stalenessRecoversIfMarkedSlotIsNeverChosen() throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.propose(["a", "b", "c", "d"], at: n1, origins: [n2])
         try fixture.live(3) { $0.bringsEntries(to: n2) || $0.bringsEntries(to: n3) }

@@ -28,7 +28,7 @@ import Testing
             }
             try fixture.live(4, losing: isLost)
             // Open slots may still need the vote of a removed member.
-            for node in Self.all where fixture[node].isBootstrapped && fixture[node].isDispensable {
+            for node in Self.all where fixture[node].isBootstrapped && fixture[node].isRemovedFromGroup {
                 #expect(!fixture[node].isConfigurationPending, "\(node)")
             }
             installSnapshots(&fixture)
@@ -37,7 +37,7 @@ import Testing
     }
 
     private func installSnapshots(_ fixture: inout Fixture) {
-        for (node, need) in fixture.needs where fixture[node].awaitsSnapshot != nil {
+        for (node, need) in fixture.needs where fixture[node].snapshotNeeded != nil {
             // A receiver asks the next peer if the first has no such snapshot.
             let source = ([need.peer] + Self.all).first { fixture[$0].appliedUpTo >= need.atLeast }
             fixture.install(from: source ?? need.peer, at: node)
@@ -53,14 +53,14 @@ import Testing
         #expect(fixture[leader].appliedUpTo == fixture[leader].lastSlot)
     }
 
-    @Test func aGroupMovesToOtherNodes() throws {
+    @Test func groupKeepsChoosingAfterAllMembersAreReplaced() throws {
         var fixture = try makeFixture()
         try choose("a", &fixture, among: nodes(1, 2, 3))
         try move(&fixture, to: nodes(4, 5, 6))
         try choose("b", &fixture, among: nodes(4, 5, 6))
         try fixture.live(60)
-        for node in nodes(1, 2, 3) { #expect(fixture[node].isDispensable, "\(node)") }
-        for node in nodes(4, 5, 6) { #expect(!fixture[node].isDispensable && fixture[node].isBootstrapped, "\(node)") }
+        for node in nodes(1, 2, 3) { #expect(fixture[node].isRemovedFromGroup, "\(node)") }
+        for node in nodes(4, 5, 6) { #expect(!fixture[node].isRemovedFromGroup && fixture[node].isBootstrapped, "\(node)") }
         // The removed members receive no more heartbeats.
         try fixture.live(10) { envelope in
             if case .heartbeat = envelope.message { #expect(nodes(4, 5, 6).contains(envelope.to.node)) }
@@ -95,7 +95,7 @@ import Testing
         try choose("a", &fixture, among: left + nodes(6))
         // It comes back, and learns that it was removed.
         try fixture.live(60)
-        #expect(fixture[dead].isDispensable && fixture[dead].leads == nil)
+        #expect(fixture[dead].isRemovedFromGroup && fixture[dead].leads == nil)
     }
 
     @Test func votersAreNotReplacedByUnreachableNodes() throws {
@@ -223,9 +223,9 @@ import Testing
     @Test func returningLearnerFindsOutThatItWasRemoved() throws {
         var fixture = try makeFixtureWithoutLearner()
         try fixture.live(100, losing: isBarred)
-        #expect(!fixture[learner].isDispensable)
+        #expect(!fixture[learner].isRemovedFromGroup)
         try fixture.live(60)
-        #expect(fixture[learner].isDispensable && fixture[learner].leader == nil)
+        #expect(fixture[learner].isRemovedFromGroup && fixture[learner].leader == nil)
     }
 
     /// The learner knows that its removal takes effect soon, but nobody sends it the slots up to that point any more.
@@ -239,9 +239,9 @@ import Testing
             try fixture.sync(learner)
         }
         try fixture.live(100, losing: isBarred)
-        #expect(fixture[learner].configuration?.member(learner) == nil && !fixture[learner].isDispensable)
+        #expect(fixture[learner].configuration?.member(learner) == nil && !fixture[learner].isRemovedFromGroup)
         try fixture.live(60)
-        #expect(fixture[learner].isDispensable && fixture[learner].leader == nil)
+        #expect(fixture[learner].isRemovedFromGroup && fixture[learner].leader == nil)
     }
 
     private let learner = NodeID(rawValue: 4)
@@ -291,7 +291,7 @@ import Testing
         try choose("a", &fixture, among: nodes(1, 2, 3))
         try move(&fixture, to: nodes(1, 2, 3, 4).filter { $0 != former })
         try fixture.live(60)
-        #expect(fixture[former].isDispensable)
+        #expect(fixture[former].isRemovedFromGroup)
         let known = fixture[former].chosenUpTo
         let question = PreVote(ballot: Ballot(round: 99, node: Self.all[3]), chosenUpTo: Slot(known.rawValue - 1))
         fixture.handle(.preVote(question), from: Self.all[3], at: former)

@@ -12,7 +12,7 @@ import Testing
         try fixture.settle { $0.to.node == n3 || $0.from.node == n3 }
         #expect(fixture.members.allSatisfy { !fixture[$0].isBootstrapped })
         #expect(fixture[n1].awaitedMembers == [n3])
-        fixture.handle(.prepare(Prepare(ballot: Ballot(round: 1, node: n2), from: Slot(1), released: nil)), from: n2, at: n1)
+        fixture.handle(.prepare(Prepare(ballot: Ballot(round: 1, node: n2), from: Slot(1), releasedBallot: nil)), from: n2, at: n1)
         #expect(fixture[n1].promised == .zero)
         fixture.pass(fixture.settings.introductionInterval)
         for node in fixture.members { fixture.tick(node) }
@@ -29,7 +29,7 @@ import Testing
         fixture.tick(n3)
         try fixture.settle()
         #expect(fixture[n3].stage == .notMember)
-        fixture.handle(.prepare(Prepare(ballot: Ballot(round: 9, node: n2), from: Slot(1), released: nil)), from: n2, at: n3)
+        fixture.handle(.prepare(Prepare(ballot: Ballot(round: 9, node: n2), from: Slot(1), releasedBallot: nil)), from: n2, at: n3)
         #expect(fixture[n3].promised == .zero)
     }
 
@@ -54,7 +54,7 @@ import Testing
     @Test func restartedReplicaPromisesNothingUntilOldGrantsExpire() throws {
         var fixture = try Fixture(leader: n1)
         fixture.restart(n3)
-        let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil))
+        let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), releasedBallot: nil))
         fixture.pass(fixture.settings.lease)
         fixture.handle(prepare, from: n2, at: n3)
         #expect(fixture[n3].promised == Ballot(round: 1, node: n1))
@@ -66,7 +66,7 @@ import Testing
     @Test func grantWaitAfterRestartStartsWhenTheOldProcessEnded() throws {
         var fixture = try Fixture(leader: n1)
         fixture.restart(n3, aloneFor: fixture.settings.lease)
-        let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil))
+        let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), releasedBallot: nil))
         fixture.handle(prepare, from: n2, at: n3)
         #expect(fixture[n3].promised == Ballot(round: 1, node: n1))
         fixture.pass(fixture.settings.electionTimeout - fixture.settings.lease)
@@ -93,7 +93,7 @@ import Testing
             settings.clockDriftPerMille = drift
             // In true time: the holder's clock runs slow by the drift bound, the granter's runs fast by it.
             let holder = settings.lease.nanoseconds * (1000 + drift)
-            let granter = settings.grantSpan(for: settings.lease).nanoseconds * (1000 - drift)
+            let granter = settings.grantDuration(for: settings.lease).nanoseconds * (1000 - drift)
             #expect(granter >= holder - 1000)
         }
     }
@@ -112,12 +112,12 @@ import Testing
 
     @Test func leaderWithALeasePromisesNoOtherBallot() throws {
         var fixture = try Fixture(leader: n1)
-        fixture.handle(.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil)), from: n2, at: n1)
+        fixture.handle(.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), releasedBallot: nil)), from: n2, at: n1)
         #expect(fixture[n1].promised == Ballot(round: 1, node: n1))
         #expect(fixture[n1].isReadable)
     }
 
-    @Test func aLeaderStaysWhileAllTablesAreEquallyBusy() throws {
+    @Test func leaderDoesNotStepDownIfAllTablesAreStalled() throws {
         var fixture = try Fixture(leader: n1)
         fixture.stuck = [n1, n2, n3]
         fixture.propose(["a"], at: n1)
@@ -125,12 +125,12 @@ import Testing
         #expect(fixture[n1].leads != nil && fixture[n1].appliedUpTo < fixture[n1].lastSlot)
     }
 
-    @Test func leaderOnCrowdedNodeSendsFewerHeartbeatsAndStepsDownLater() throws {
+    @Test func leaderOnNodeWithManyGroupsHeartbeatsLessAndStepsDownLater() throws {
         var fixture = try Fixture(leader: n1)
         var messageCount = 0
         for beat in 1...70 {
             fixture.pass(fixture.settings.heartbeatInterval)
-            messageCount += fixture.step(n1, .ticked(random: 0, isCrowded: true)).messages.count
+            messageCount += fixture.step(n1, .ticked(random: 0, hasManyActiveLeaders: true)).messages.count
             try fixture.sync(n1)
             if beat == 48 { #expect(fixture[n1].leads != nil && (30...36).contains(messageCount)) }
         }
@@ -192,7 +192,7 @@ import Testing
             guard envelope.to.node == n2, case .heartbeat(let message) = envelope.message else { return nil }
             return message
         }
-        #expect(heartbeats.count == 1 && heartbeats[0].answeredProbe == nil)
+        #expect(heartbeats.count == 1 && heartbeats[0].echoedProbe == nil)
     }
 
     @Test func configurationTakesEffectAfterAlphaSlots() throws {

@@ -13,7 +13,7 @@ import Testing
         #expect(fixture[n1].leads == Ballot(round: 2, node: n1))
     }
 
-    @Test func aCandidateFetchesAgainFromTheAcceptorThatAnswers() throws {
+    @Test func candidateRetriesLostFetchAtResponsiveAcceptor() throws {
         var fixture = try Fixture()
         try fixture.elect(n3) { $0.to.node == n1 }
         try fixture.live(3) { $0.to.node == n1 || $0.from.node == n1 }

@@ -19,7 +19,7 @@ import Testing
     }
 
     /// The request is accepted at the old level, and has to wait for the entry that raises it.
-    @Test func aNewcomerIsNotAddedIfTheLevelRisesBeyondItMeanwhile() throws {
+    @Test func joiningNodeIsNotAddedIfFeatureLevelRisesBeyondItsRelease() throws {
         var settings = Settings()
         settings.alpha = 16
         let first = Array(nodes.prefix(3))

@@ -31,7 +31,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         fixture.notices.compactMap { if case .isNotMember(.olderCopy(let evidence, _)) = $0 { evidence } else { nil } }
     }
 
-    @Test func copyThatMissesABootStopsVoting() throws {
+    @Test func ledgerRolledBackPastARestartStopsVoting() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.restart(n1)
@@ -57,7 +57,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         fixture.restart(n1)
         try introduce(&fixture)
         #expect(fixture[n1].stage == .notMember, "also after its next start")
-        #expect(fixture[n1].olderCopyReporter == n2)
+        #expect(fixture[n1].rollbackReporter == n2)
     }
 
     /// Otherwise its node would refuse all newer commands until the replica is replaced.
@@ -90,7 +90,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// The peers know later boots than the copy's. They must not simply ignore its messages as outdated.
-    @Test func copyThatMissesSeveralBootsIsDetected() throws {
+    @Test func ledgerRolledBackPastSeveralRestartsIsDetected() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         for _ in 0..<3 {
@@ -174,7 +174,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
             .received(
                 Envelope(
                     from: earlier, to: fixture.identity(n2), configuration: 1,
-                    message: .prepare(Prepare(ballot: ballot, from: Slot(1), released: nil)))))
+                    message: .prepare(Prepare(ballot: ballot, from: Slot(1), releasedBallot: nil)))))
         #expect(fixture[n2].promised == ballot)
         try fixture.sync(n2)
         #expect(fixture.ledgers[1].peers.first { $0.replica.node == n1 } == PeerMemory(replica: fixture.identity(n1), promised: ballot))

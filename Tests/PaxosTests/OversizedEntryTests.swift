@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func followersWaitForALeaderThatHasAnnouncedALongCommand(isAnnounced: Bool) throws {
+    @Test(arguments: [false, true]) func announcedLargeCommandExtendsFollowersElectionTimeout(isAnnounced: Bool) throws {
         var fixture = try Fixture(leader: n1)
         fixture.step(n1, .longCommandAnnounced(byteCount: isAnnounced ? 64 << 20 : 100))
         try fixture.settle()
@@ -35,7 +35,7 @@ import Testing
     }
 
     /// Release 0.2.0 has accepted commands that its own messages could not carry.
-    @Test(arguments: [1, 3] as [UInt16]) func recoveryKeepsACommandLargerThanAnOldMessage(voters: UInt16) throws {
+    @Test(arguments: [1, 3] as [UInt16]) func recoveryKeepsCommandAboveOldMessageSizeLimit(voters: UInt16) throws {
         #expect(try recoveredSizes(ofCommandWith: Self.messageBytesMax + 1, voters: voters) == [Self.messageBytesMax + 1, 4])
     }
 }

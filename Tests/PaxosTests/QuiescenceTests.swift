@@ -48,7 +48,7 @@ struct QuiescenceTests {
     @Test func nodeLevelGrantStopsItsReplicaFromPromising() throws {
         var fixture = try Fixture.quiescent()
         let promised = fixture[n2].promised
-        let prepare = Message.prepare(Prepare(ballot: Ballot(round: 9, node: n3), from: Slot(1), released: nil))
+        let prepare = Message.prepare(Prepare(ballot: Ballot(round: 9, node: n3), from: Slot(1), releasedBallot: nil))
         fixture.pass(fixture.settings.lease)
         fixture.handle(prepare, from: n3, at: n2)
         #expect(fixture[n2].promised == promised)
@@ -57,7 +57,7 @@ struct QuiescenceTests {
         #expect(fixture[n2].promised > promised)
     }
 
-    @Test func aNodeGrantsNothingForAReplicaThatIsAwake() throws {
+    @Test func nodeHeartbeatRenewsNoLeaseAtNonQuiescentFollowers() throws {
         var fixture = try Fixture.quiescent()
         let end = fixture.now + fixture.settings.lease
         for node in [n2, n3] { fixture.step(node, .wakeWanted) }
@@ -113,7 +113,7 @@ struct QuiescenceTests {
         fixture.pass(.milliseconds(50))
         for _ in 0..<3 {
             let heartbeat = try fixture.nodeHeartbeat(backoff: 8)
-            answered.append(heartbeat.answeredProbe)
+            answered.append(heartbeat.echoedProbe)
             fixture.pass(.milliseconds(400))
             let probe = ProcessTime(process: 77, instant: fixture.now)
             probes.append(probe)
@@ -123,16 +123,16 @@ struct QuiescenceTests {
         #expect(Array(answered.dropFirst()) == [nil, probes[0]])
     }
 
-    @Test func ticketsAndProbesOfOtherProcessesAreIgnored() throws {
+    @Test func heartbeatTimestampsFromAnotherProcessAreIgnored() throws {
         var fixture = try Fixture.quiescent()
         fixture.pass(.milliseconds(50))
         let (real, other) = (try fixture.nodeHeartbeat(), ProcessTime(process: 77, instant: fixture.now))
         let (leader, follower) = (fixture.updated(n1), fixture.updated(n2))
         _ = fixture.deliver(.reply(NodeHeartbeatReply(sentAt: other, groups: real.groups, probe: other)), from: n2, to: n1)
-        var heartbeat = NodeHeartbeat(sentAt: other, lease: real.lease, groups: real.groups, answeredProbe: real.answeredProbe)
+        var heartbeat = NodeHeartbeat(sentAt: other, lease: real.lease, groups: real.groups, echoedProbe: real.echoedProbe)
         _ = fixture.deliver(.heartbeat(heartbeat), from: n1, to: n2)
         #expect(fixture.updated(n1) == leader && fixture.updated(n2) == follower)
-        heartbeat = NodeHeartbeat(sentAt: real.sentAt, lease: real.lease, groups: real.groups, answeredProbe: other)
+        heartbeat = NodeHeartbeat(sentAt: real.sentAt, lease: real.lease, groups: real.groups, echoedProbe: other)
         _ = fixture.deliver(.heartbeat(heartbeat), from: n1, to: n2)
         #expect(fixture.updated(n2).staleness(at: fixture.now) == follower.staleness(at: fixture.now))
     }
@@ -147,12 +147,12 @@ struct QuiescenceTests {
         #expect(fixture[n3].appliedUpTo == fixture[n1].appliedUpTo && fixture[n1].leads == ballot)
     }
 
-    @Test func aPauseWakesAllGroupsOfANode() throws {
+    @Test func processPauseWakesAllQuiescentGroups() throws {
         let fixture = try Fixture.quiescent()
         let now = fixture.now
         for node in [n1, n2] {
             var leases = try #require(fixture.leases[node])
-            leases.pauseNoticed(at: now)
+            leases.machinePauseDetected(at: now)
             let output = leases.tick(at: now)
             #expect(output.messages.isEmpty && output.wake == [9])
         }

@@ -4,7 +4,7 @@ import Testing
 /// Tests what keeps reads at followers linearizable (docs/internals/distance.md, "Read leases").
 @Suite struct ReadLeaseRuleTests {
     private func prepare(of node: NodeID) -> Message {
-        .prepare(Prepare(ballot: Ballot(round: 9, node: node), from: Slot(1), released: nil))
+        .prepare(Prepare(ballot: Ballot(round: 9, node: node), from: Slot(1), releasedBallot: nil))
     }
 
     // MARK: Grants
@@ -38,7 +38,7 @@ import Testing
         fixture.pass(.milliseconds(40))
         fixture.deliver(heartbeats)
         try fixture.settle()
-        #expect(try fixture.write(at: n1) { $0.involves(n3) } >= fixture.settings.grantSpan(for: fixture.settings.lease))
+        #expect(try fixture.write(at: n1) { $0.involves(n3) } >= fixture.settings.grantDuration(for: fixture.settings.lease))
     }
 
     @Test func newHolderServesNoReadsUntilItHasEarlierChosenSlots() throws {
@@ -48,7 +48,7 @@ import Testing
         try fixture.wait(until: { $0[n3].lastSlot == trial })
         fixture.propose(["a"], at: n1)
         let isLost: (Envelope) -> Bool = { $0.from.node == n2 || $0.bringsEntries(to: n3) }
-        try fixture.wait(losing: isLost) { $0[n1].holders.contains(n3) }
+        try fixture.wait(losing: isLost) { $0[n1].leaseHolders.contains(n3) }
         #expect(fixture[n2].chosenUpTo > fixture[n1].chosenUpTo && !fixture.answersReads(n3))
         try fixture.wait(until: { $0.answersReads(n3) })
     }
@@ -61,13 +61,13 @@ import Testing
         let held = try fixture.hold { $0.to.node == n3 }
         let slot = fixture[n1].lastSlot
         #expect(fixture.groups.allSatisfy { $0.chosenUpTo < slot })
-        #expect(fixture[n2].horizon == slot && fixture[n2].openEntries(after: .none).map(\.slot) == [slot])
+        #expect(fixture[n2].horizon == slot && fixture[n2].unchosenEntries(after: .none).map(\.slot) == [slot])
         fixture.deliver(held)
         try fixture.settle()
         #expect(fixture.groups.allSatisfy { $0.chosenUpTo == slot })
     }
 
-    @Test func followerNeverStopsWaitingForAHolderOnItsOwn() throws {
+    @Test func followerNeverTimesOutAnotherReplicasReadLease() throws {
         var fixture = try Fixture.steady()
         fixture.propose(["a"], at: n1)
         let held = try fixture.hold { $0.isMark || $0.involves(n3) }
@@ -115,10 +115,10 @@ import Testing
         var fixture = try Fixture.steady(count)
         fixture.step(n1, .handoverWanted)
         let pause = try fixture.wait(losing: { $0.involves(n3) }, until: { $0.leaderOfAll() == n2 })
-        #expect(pause == fixture.settings.grantSpan(for: fixture.settings.lease))
+        #expect(pause == fixture.settings.grantDuration(for: fixture.settings.lease))
     }
 
-    @Test func handoverDoesNotFreeOtherCandidatesFromReadLeases() throws {
+    @Test func formerLeaderRefusesOtherCandidatesWhileReadLeaseLasts() throws {
         var fixture = try Fixture.steady()
         fixture.step(n1, .handoverWanted)
         try fixture.settle { $0.involves(n3) }
@@ -142,7 +142,7 @@ import Testing
         let heartbeats = try fixture.beat(n1) { $0.to.node == n2 }
         fixture.deliver(heartbeats)
         let grants = try fixture.hold(\.isReadGrant)
-        if restarts { fixture.restart(n2) } else { fixture.step(n2, .pauseNoticed) }
+        if restarts { fixture.restart(n2) } else { fixture.step(n2, .machinePauseDetected) }
         for heartbeat in heartbeats { fixture.handle(heartbeat.message, from: n1, at: n2) }
         fixture.deliver(grants)
         #expect(!fixture.answersReads(n2))
@@ -157,8 +157,8 @@ import Testing
         fixture.deliver(grants)
         #expect(fixture.readers == [n1])
         fixture.deliver(acknowledgements)
-        try fixture.wait(until: { !$0[n1].holders.isEmpty })
-        #expect(fixture[n1].holders == [n2] && !fixture[n1].isConfigurationPending)
+        try fixture.wait(until: { !$0[n1].leaseHolders.isEmpty })
+        #expect(fixture[n1].leaseHolders == [n2] && !fixture[n1].isConfigurationPending)
         try fixture.wait(until: { $0.readers == [n1, n2] })
     }
 
@@ -174,7 +174,7 @@ import Testing
         var fixture = try Fixture.steady()
         fixture.step(n1, .readsChanged(reads))
         #expect(try fixture.write(at: n1) { $0.involves(n3) } >= fixture.settings.lease)
-        #expect(fixture[n1].holders.isEmpty && !fixture.answersReads(n2))
+        #expect(fixture[n1].leaseHolders.isEmpty && !fixture.answersReads(n2))
         fixture.step(n1, .readsChanged(.everywhere))
         try fixture.wait(until: { $0.readers == $0.members })
     }
@@ -216,21 +216,21 @@ import Testing
     @Test func quiescentGroupDropsAnAbsentHolderAndReadmitsIt() throws {
         var fixture = try Fixture.steady(quiesces: true)
         try fixture.run(for: 3_000, cutOff: [n3])
-        #expect(fixture[n1].holders == [n2] && fixture.readers == [n1, n2] && fixture[n1].status.isQuiescent)
+        #expect(fixture[n1].leaseHolders == [n2] && fixture.readers == [n1, n2] && fixture[n1].status.isQuiescent)
         try fixture.run(for: 3_000)
         #expect(fixture.readers == fixture.members && fixture[n1].status.isQuiescent)
     }
 
-    @Test func nodeReadGrantNeedsTheGroupListedAndARecentProbe() throws {
+    @Test func nodeHeartbeatRenewsReadLeaseOnlyForListedGroupAndRecentProbe() throws {
         var fixture = try Fixture.steady(quiesces: true)
         let sent = fixture.leases[n1]?.tick(at: fixture.now).messages.first { $0.to == n2 }
-        guard case .heartbeat(let real)? = sent?.message, let probe = real.answeredProbe else { throw Violation(description: "no probe") }
+        guard case .heartbeat(let real)? = sent?.message, let probe = real.echoedProbe else { throw Violation(description: "no probe") }
         let long = TimeSpan.milliseconds(60_000)
         let early = ProcessTime(process: probe.process, instant: .zero)
         for (probe, groups, counts) in [(early, real.groups, false), (probe, GroupSet(), false), (probe, real.groups, true)] {
             let grants = NodeReadGrants(lease: long, groups: groups)
             let heartbeat = NodeHeartbeat(
-                sentAt: real.sentAt, lease: real.lease, groups: real.groups, answeredProbe: probe, readGrants: grants)
+                sentAt: real.sentAt, lease: real.lease, groups: real.groups, echoedProbe: probe, readGrants: grants)
             _ = fixture.deliver(.heartbeat(heartbeat), from: n1, to: n2)
             #expect(fixture.updated(n2).answersReads(at: fixture.now + long / 2) == counts)
         }

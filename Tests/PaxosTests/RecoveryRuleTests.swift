@@ -88,7 +88,7 @@ import Testing
 
     @Test func replicaDoesNotCampaignUntilItsTableIsRolledForward() throws {
         var settings = Settings()
-        settings.chosenLagSlotsMax = 1
+        settings.chosenIndexLagSlotsMax = 1
         var fixture = try Fixture(settings: settings)
         try fixture.elect(n1)
         for text in ["a", "b", "c"] {

@@ -6,7 +6,7 @@ import Testing
     private func makeBench(alpha: Int = 16, fillsWindow: Bool = true) throws -> Fixture {
         var settings = Settings()
         settings.alpha = alpha
-        if !fillsWindow { settings.openNoOperationsMax = 0 }
+        if !fillsWindow { settings.noOperationsInFlightMax = 0 }
         var fixture = try Fixture(settings: settings)
         try fixture.lose(n3, underLeader: n1)
         return fixture
@@ -129,19 +129,19 @@ import Testing
         fixture.step(n1, .replacementWanted(n3))
         #expect(
             answers(fixture) == [
-                .refused(.doesNotLead), .refused(.isNotOtherMember), .refused(.isNotOtherMember), .refused(.hasNoNewcomer),
+                .refused(.doesNotLead), .refused(.isLeaderOrNotMember), .refused(.isLeaderOrNotMember), .refused(.hasNoNewcomer),
                 .proposed(Incarnation(rawValue: 999)), .refused(.changeInFlight),
             ])
     }
 
-    @Test func aLivingMemberIsNotReplaced() throws {
+    @Test func replacingALiveMemberIsRefused() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 3)
         let stray = ReplicaIdentity(node: n3, incarnation: Incarnation(rawValue: 999), boot: Boot(rawValue: 1))
         let message = Message.introduction(Introduction(stage: .notMember, members: [], supportedLevel: .floor, wantsAnswer: false))
         fixture.step(n1, .received(Envelope(from: stray, to: fixture.identity(n1), configuration: 0, message: message)))
         fixture.step(n1, .replacementWanted(n3))
-        #expect(answers(fixture) == [.refused(.mayBeAlive)])
+        #expect(answers(fixture) == [.refused(.memberMayBeAlive)])
         // Messages to n3 still go to the incarnation that is a member.
         fixture.mail = []
         fixture.pass(fixture.settings.heartbeatInterval)

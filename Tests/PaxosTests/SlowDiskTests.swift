@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [100, 300, 900] as [Int64]) func leadershipLeavesASlowDiskUntilItRecovers(time: Int64) throws {
+    @Test(arguments: [100, 300, 900] as [Int64]) func leaderWithSlowDiskHandsOverUntilDiskRecovers(time: Int64) throws {
         var run = try Run()
         try run.go(seconds: 8, syncs: [time, 2, 2])
         #expect(run.leaders == [1, 2])

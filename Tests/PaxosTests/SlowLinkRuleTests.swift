@@ -11,7 +11,7 @@ import Testing
     /// - Parameter knowsStreams: If false, leaders treat all messages as datagrams, so only their timeouts prevent duplicates.
     private func makeFixture(of nodes: UInt16 = 3, entriesInAMessage: Int = 3, knowsStreams: Bool = true) throws -> Fixture {
         var settings = Settings()
-        if !knowsStreams { settings.streamBytesMin = .max }
+        if !knowsStreams { settings.streamedMessageBytesMin = .max }
         settings.messageBytesMax = entriesInAMessage * (Self.entryBytes + 100)
         return try Fixture(nodes, settings: settings)
     }
@@ -75,7 +75,7 @@ import Testing
         let ballot = Ballot(round: 9, node: n3)
         func parts(_ received: UInt16?) throws -> [UInt16] {
             fixture.mail = []
-            fixture.handle(.prepare(Prepare(ballot: ballot, from: Slot(1), released: nil, received: received)), from: n3, at: n2)
+            fixture.handle(.prepare(Prepare(ballot: ballot, from: Slot(1), releasedBallot: nil, received: received)), from: n3, at: n2)
             try fixture.sync(n2)
             return fixture.mail.compactMap { if case .promise(let message) = $0.message { message.part } else { nil } }
         }
@@ -136,7 +136,7 @@ import Testing
     }
 
     /// The burst takes 2 s. Heartbeats overtake it, and so do short entries, for which the followers report gaps.
-    @Test(arguments: [false, true]) func aBurstCrossesANarrowLinkOnce(isOvertaken: Bool) throws {
+    @Test(arguments: [false, true]) func burstOnLowBandwidthLinkIsNotRetransmitted(isOvertaken: Bool) throws {
         var links = SlowLinks(try makeBurst(), bytesPerMillisecond: 200)
         for _ in 0..<100 {
             if isOvertaken { links.fixture.propose(["short"], at: n1) }
@@ -157,7 +157,7 @@ import Testing
         #expect(links.bytesSent < Self.count * Self.entryBytes * 5 / 4)
     }
 
-    @Test(arguments: [false, true]) func aProbeRevealsALostBurst(isFollowerRestarted: Bool) throws {
+    @Test(arguments: [false, true]) func lostBurstOfEntriesIsDetectedAndResent(isFollowerRestarted: Bool) throws {
         var fixture = try makeBurst()
         fixture.mail = []
         if isFollowerRestarted { fixture.restart(n3) }

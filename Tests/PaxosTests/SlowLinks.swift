@@ -53,7 +53,7 @@ struct SlowLinks {
         fixture.mail = []
         for envelope in mail where !down.contains(envelope.from.node) {
             let bytes = envelope.message.entryBytes
-            if bytes <= fixture.settings.shortMessageBytesMax {
+            if bytes <= fixture.settings.datagramBytesMax {
                 arriving.append((fixture.now + delay, envelope))
             } else if let index = streams.firstIndex(where: { $0.from == envelope.from.node && $0.to == envelope.to.node }) {
                 bytesSent += bytes

@@ -36,22 +36,22 @@ import Testing
         var fixture = try makeBench()
         try fixture.live(10)
         #expect(fixture.needs.count == 1 && fixture.needs[0].node == n3 && fixture.needs[0].need.atLeast == Slot(4))
-        #expect(fixture[n3].appliedUpTo == Slot(1) && fixture[n3].awaitsSnapshot != nil)
+        #expect(fixture[n3].appliedUpTo == Slot(1) && fixture[n3].snapshotNeeded != nil)
         fixture.propose(["more"], at: n1)
         try fixture.settle()
         fixture.install(fixture.ledgers[0].table(at: Slot(5)), at: n3)
-        #expect(fixture[n3].awaitsSnapshot == nil)
+        #expect(fixture[n3].snapshotNeeded == nil)
         try fixture.live(10)
         #expect(fixture[n3].appliedUpTo == fixture[n1].appliedUpTo)
         #expect(fixture.applied[2].map(\.slot) == [Slot(1)] + (6...fixture[n1].appliedUpTo.rawValue).map { Slot($0) })
     }
 
-    @Test(arguments: [true, false]) func snapshotWaitIsAbandonedOnlyWithATableAndNoLeader(hasTable: Bool) throws {
+    @Test(arguments: [true, false]) func replicaGivesUpOnSnapshotOnlyIfItHasATableAndNoLeader(hasTable: Bool) throws {
         var fixture = try hasTable ? makeBench() : makeBenchWithoutTable()
         try fixture.live(10)
         var group = fixture[n3]
         _ = group.step(.snapshotNotFound, at: fixture.now)
-        #expect(group.awaitsSnapshot != nil)
+        #expect(group.snapshotNeeded != nil)
         let later = fixture.now + .milliseconds(2000)
         _ = group.step(.snapshotNotFound, at: later)
         #expect(group.step(.ticked(random: 0), at: later).status.isCandidate == hasTable)
@@ -75,7 +75,7 @@ import Testing
         var fixture = try makeBench(rounds: 9)
         fixture.restart(n1)
         fixture.pass(fixture.settings.electionTimeout)
-        fixture.handle(.prepare(Prepare(ballot: Ballot(round: 9, node: n3), from: Slot(1), released: nil)), from: n3, at: n1)
+        fixture.handle(.prepare(Prepare(ballot: Ballot(round: 9, node: n3), from: Slot(1), releasedBallot: nil)), from: n3, at: n1)
         fixture.mail = []
         try fixture.sync(n1)
         let promises = fixture.mail.compactMap { if case .promise(let message) = $0.message { message } else { nil } }
@@ -83,7 +83,7 @@ import Testing
         #expect(promises.allSatisfy { promise in promise.entries.allSatisfy { $0.slot > promise.chosenUpTo } })
     }
 
-    @Test func aReplicaWithoutATableVotesAndDoesNothingElse() throws {
+    @Test func replicaWithoutTableVotesButNeitherAppliesNorCampaigns() throws {
         var fixture = try makeBenchWithoutTable()
         let chosen = fixture[n3].chosenUpTo
         try fixture.live(10)
@@ -163,8 +163,8 @@ import Testing
             var fixture = try Fixture(isBootstrapped: false, origins: [backup, other, backup])
             try fixture.live(20)
             #expect(fixture.members.allSatisfy { !fixture[$0].isBootstrapped })
-            #expect(fixture.notices.count { $0 == .differsInOrigin(n2) } == 2)
-            #expect(fixture.notices.count { $0 == .differsInOrigin(n1) } == 1)
+            #expect(fixture.notices.count { $0 == .peerHasOtherOrigin(n2) } == 2)
+            #expect(fixture.notices.count { $0 == .peerHasOtherOrigin(n1) } == 1)
         }
         var fixture = try Fixture(isBootstrapped: false, origins: [backup, backup, backup])
         try fixture.live(20)

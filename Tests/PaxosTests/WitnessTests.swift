@@ -36,7 +36,7 @@ import Testing
         try fixture.live(20, losing: without(other))
         let chosen = fixture[leader].chosenUpTo
         #expect(fixture[n3].chosenUpTo == chosen && fixture[other].chosenUpTo < chosen)
-        fixture.ledgers[2].compact(upTo: try #require(fixture[n3].storedByAll))
+        fixture.ledgers[2].compact(upTo: try #require(fixture[n3].storedByAllUpTo))
         try fixture.live(30, losing: without(leader))
         #expect(fixture.leaderOfAll() == other && fixture[other].appliedUpTo > chosen)
     }
@@ -48,10 +48,10 @@ import Testing
         try fixture.settle()
         fixture.stalled = [other]
         try fixture.live(10)
-        #expect(fixture[other].appliedUpTo == before.next && fixture[n3].storedByAll == before)
+        #expect(fixture[other].appliedUpTo == before.next && fixture[n3].storedByAllUpTo == before)
         fixture.stalled = []
         try fixture.live(10)
-        #expect(fixture[n3].storedByAll == before.next)
+        #expect(fixture[n3].storedByAllUpTo == before.next)
     }
 
     @Test func compactedWitnessMakesNoReplicaWaitForASnapshot() throws {
@@ -76,7 +76,7 @@ import Testing
         #expect(!fixture[n3].status.isCandidate)
     }
 
-    @Test func aWitnessSkipsNoSlotThatAFullReplicaLacks() throws {
+    @Test func witnessLogStartsEarlyEnoughForLaggingFullReplica() throws {
         var (fixture, leader, other) = try makeGroup()
         fixture.propose(["a", "b", "c"], at: leader)
         try fixture.live(10, losing: without(other))

@@ -47,7 +47,7 @@ import Testing
         func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
     }
 
-    private final class Describer: NodeDescriber {
+    private final class Describer: NodeStatusProvider {
         func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
     }
@@ -79,7 +79,7 @@ import Testing
     /// The router begins with a map of `low` alone.
     init() throws {
         router = Router(
-            cluster: try Self.cluster([("low", "*", nil)]), shards: [low], nodeDescriber: Describer(), random: { 3 },
+            cluster: try Self.cluster([("low", "*", nil)]), shards: [low], nodeStatusProvider: Describer(), random: { 3 },
             clock: RouterClock(
                 wallMilliseconds: { 0 }, now: { [world] in world.now }, runAfter: { [world] _, body in world.timers.append(body) }),
             crossShardPort: NoCrossShardRuns())
@@ -127,7 +127,7 @@ import Testing
         let rows = source.table.table.rows.rows.filter { keys.contains($0.key) }
         try target.table.run(.transfer(.put(attempt: attempt, rows.map { .string(key: $0.key, value: $0.value, expiresAt: nil) })))
         return {
-            try target.table.run(.transfer(.open(attempt: attempt, time: 0, slotsBefore: 0)))
+            try target.table.run(.transfer(.open(attempt: attempt, time: 0, sourceSlotCount: 0)))
             try source.table.run(.transfer(.remove(receiver: receiver, after: 0)))
         }
     }
@@ -191,7 +191,7 @@ import Testing
         }
     }
 
-    @Test func aRandomKeyIsDrawnAgainIfItHasJustMoved() throws {
+    @Test func randomKeyIsRetriedIfKeysMoveWhileItRuns() throws {
         append("1", to: "n")
         try run()
         try takeUpMap()
@@ -232,7 +232,7 @@ import Testing
         try low.answer(1)
         let receiver = middle.id.rawValue
         try low.table.run(.transfer(.begin(receiver: receiver, KeyBounds(lower: bytes("m"), upper: nil))))
-        try low.table.run(.transfer(.takeBack(receiver: receiver, attempt: low.table.table.appliedUpTo)))
+        try low.table.run(.transfer(.resumeServing(receiver: receiver, attempt: low.table.table.appliedUpTo)))
         try low.answer(1)
         if keysMoveOn { try handOver(from: "m", low, middle)() }
         try run()
@@ -388,7 +388,7 @@ import Testing
     }
 
     /// A sender of release 0.2.0 would not copy it.
-    @Test func aShardThatAwaitsItsKeysGetsALibraryToo() throws {
+    @Test func functionLoadReachesShardStillAwaitingItsKeys() throws {
         let library = FunctionLibrary(name: bytes("jobs"), source: [], functions: [])
         try takeUpMap()
         #expect(try reply(to: .command(.mutation(.changeLibraries(.load([library], .append))))) == .outcome(.done))

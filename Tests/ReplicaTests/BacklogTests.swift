@@ -121,7 +121,7 @@ import Testing
         #expect(sent.count { $0.sequence == 2 } == copies)
     }
 
-    @Test func aRefusedSessionFailsItsBacklogAndTheNextWriteOpensAnother() throws {
+    @Test func refusedSessionFailsQueuedWritesAndNextWriteOpensNewSession() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sessions: [SessionID] = []
         var failedCount = 0
@@ -196,7 +196,7 @@ import Testing
         #expect(replies.count == 3 && sent.last?.session != waiting?.session)
     }
 
-    @Test func unlimitedWritesCanOvertakeOneThatWaitsAtTheLeader() throws {
+    @Test func writeWaitingAtLeaderDoesNotFillItsSession() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sent: [SessionCommand] = []
         var sessions = Sessions()
@@ -207,8 +207,8 @@ import Testing
         func apply(_ command: SessionCommand) {
             var outcome = Outcome.done
             switch sessions.admit(command, stamp: 0) {
-            case .settled(let settled): outcome = settled
-            case .fresh(let index): sessions.keep(.done, of: command, at: index)
+            case .knownOutcome(let knownOutcome): outcome = knownOutcome
+            case .needsApplying(let index): sessions.keep(.done, of: command, at: index)
             }
             clients.received(.outcome(session: command.session, sequence: command.sequence, outcome), from: leader)
         }
@@ -230,8 +230,8 @@ import Testing
         apply(slow)
         #expect(replies == Array(repeating: .outcome(.done), count: 3 * Sessions.outcomesMax + 1))
         #expect(try Sessions(records: sessions.records) == sessions)
-        #expect(sessions.admit(slow, stamp: 0) == .settled(.done), "a second copy is not applied")
+        #expect(sessions.admit(slow, stamp: 0) == .knownOutcome(.done), "a second copy is not applied")
         write("k", on: 6) { _ in }
-        #expect(sessions.admit(slow, stamp: 0) == .settled(.failed(.alreadyAnswered)))
+        #expect(sessions.admit(slow, stamp: 0) == .knownOutcome(.failed(.alreadyAnswered)))
     }
 }

@@ -217,7 +217,7 @@ import Testing
         #expect(counts[0] == counts[1])
     }
 
-    @Test func aCheckThatTheTableHasDroppedIsRepeated() throws {
+    @Test func droppedReadForBlockedClientIsRetried() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.shard.holdsReads = true

@@ -7,7 +7,7 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-private final class ResetCounter: StandInShard, NodeDescriber {
+private final class ResetCounter: StandInShard, NodeStatusProvider {
     var transfer: KeyTransfer?
     private(set) var resetCount = 0
 
@@ -33,7 +33,7 @@ private final class ResetCounter: StandInShard, NodeDescriber {
         if hasBegun { source.transfer = KeyTransfer(.mergeInto(target.rawValue), keys: .all, attempt: 1, stage: .copying) }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: shards, settings: ClusterSettings()), shards: [source, receiver],
-            nodeDescriber: source, random: { 3 }, clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { _, _ in }),
+            nodeStatusProvider: source, random: { 3 }, clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { _, _ in }),
             crossShardPort: NoCrossShardRuns())
         router.administer(.resetShardClocks) { _ in }
         #expect(receiver.resetCount == (hasBegun ? 0 : 1))

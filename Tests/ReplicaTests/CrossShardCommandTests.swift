@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct CrossShardCommandTests {
     /// Simulates both shards. The first prepare is queued for 20 s, and all prepares are refused for a while after that.
-    private final class Shards: StandInShard, CrossShardPort, NodeDescriber {
+    private final class Shards: StandInShard, CrossShardPort, NodeStatusProvider {
         var now = Instant.zero
         var refusesUntil = Instant.zero
         var heldReads: [(ServiceReply) -> Void]?
@@ -71,7 +71,7 @@ import Testing
         }
         return Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
-            nodeDescriber: shards, random: { 3 },
+            nodeStatusProvider: shards, random: { 3 },
             clock: RouterClock(wallMilliseconds: { 0 }, now: { shards.now }, runAfter: { shards.pending.append(($0, $1)) }),
             crossShardPort: shards)
     }

@@ -73,7 +73,7 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "new")
     }
 
-    @Test func aMarkCoversTheWritesBeforeIt() {
+    @Test func leaderReadSeesWritesPrecedingAnEarlyLearnedSlot() {
         let cluster = Datacenters(.lease)
         let copy = cluster.write("COPY k copy", at: 3)
         cluster.pass(25)
@@ -89,7 +89,7 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.read("GET k", at: 1)).roundTrips < 0.1)
     }
 
-    @Test func aReadOfAnotherKeyWaitsOnlyBehindItsOwnConnection() {
+    @Test func waitingReadDelaysOtherKeysOnlyOnItsOwnConnection() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET k new", at: 3))
         let reads = [cluster.read("GET k", at: 1), cluster.read("GET other", at: 1), cluster.read("GET other", at: 1, of: 2)]
@@ -118,7 +118,7 @@ struct DistanceTests {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET k new", at: 3))
         #expect(cluster.wait(cluster.run("get", "queue", at: 1)).roundTrips < 0.1)
-        #expect(cluster.wait(cluster.run("get", "alias of k", at: 1)).reply == .outcome(ScriptRead.needsEntry))
+        #expect(cluster.wait(cluster.run("get", "alias of k", at: 1)).reply == .outcome(ScriptRead.needsLogEntry))
         #expect(cluster.wait(cluster.run("get", "k", at: 1)).text == "new")
     }
 
@@ -132,7 +132,7 @@ struct DistanceTests {
         #expect(cluster.world[reader].life?.server.report.forwardedReadCount == 0)
     }
 
-    @Test func aHolderWaitsForAWriteThatItDoesNotKnowToBeChosen() {
+    @Test func leaseholderReadWaitsForUndecidedWriteToItsKey() {
         let cluster = Datacenters(.everywhere)
         cluster.world.network.cut([Link(from: NodeID(rawValue: 2), to: NodeID(rawValue: 3))], .everything)
         cluster.wait(cluster.write("SET k new", at: 1))
@@ -173,7 +173,7 @@ struct DistanceTests {
     }
 
     /// The node would drop an answer that comes out of order, and ask again.
-    @Test func aForwardedReadWaitsForTheLongOneBeforeIt() {
+    @Test func forwardedReadWaitsForItsConnectionsEarlierLongRead() {
         let cluster = Datacenters(.lease)
         cluster.world[1].longKey = Array("long".utf8)
         let reads = [cluster.read("GET long", at: 2), cluster.read("GET k", at: 2), cluster.read("GET k", at: 2, of: 2)]
@@ -224,7 +224,7 @@ struct DistanceTests {
         #expect(reads.allSatisfy { cluster.wait($0).roundTrips < 5 })
     }
 
-    @Test func shortReadsAmongLongOnesAreReadOnce() {
+    @Test func shortReadsPipelinedWithLongOnesAreNotRetried() {
         let cluster = Datacenters(.lease)
         cluster.world[1].longKey = Array("long".utf8)
         let reads = (0..<20).map { cluster.read($0 % 2 == 0 ? "GET long" : "GET k", at: 3) }
@@ -245,14 +245,14 @@ struct DistanceTests {
         #expect(cluster.wait(last).roundTrips < 0.1)
     }
 
-    @Test func keylessScriptWaitsForAnOpenFlush() {
+    @Test func keylessScriptWaitsForUndecidedFlush() {
         let cluster = Datacenters(.lease)
         #expect(cluster.wait(cluster.run("constant", "k", at: 1)).roundTrips < 0.1)
         cluster.wait(cluster.write("FLUSHALL", at: 3))
         #expect(cluster.wait(cluster.run("constant", "k", at: 1)).roundTrips > 0.3)
     }
 
-    @Test func inlineReadNeedsChosenEntriesAppliedWhileOthersAreOpen() {
+    @Test func inlineReadIsRefusedWhileChosenEntriesAreUnapplied() {
         let cluster = Datacenters(.lease)
         let read = { cluster.world[1].life?.server.tableForLeaseReads()?.answer(.request("GET k")) }
         #expect(read() == .value(Array("old".utf8)))
@@ -300,13 +300,13 @@ struct DistanceTests {
         #expect(pages.map { cluster.wait($0).roundTrips < 0.1 } == [false, true])
     }
 
-    @Test func holdersSlowAnswerIsUsedIfItBeatsTheLeaders() {
+    @Test func slowLocalReadIsUsedIfItFinishesBeforeLeadersAnswer() {
         let cluster = Datacenters(.everywhere)
         for machine in cluster.world.machines { machine.tableDelay = 1_500_000...1_500_000 }
         #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 1600 / 60)
     }
 
-    @Test func theLeaderAnswersForAHolderWhoseTableHangs() {
+    @Test func readFallsBackToLeaderIfLeaseholdersTableHangs() {
         let cluster = Datacenters(.everywhere)
         cluster.world[3].tableDelay = 60_000_000...60_000_000
         #expect([cluster.read("GET k", at: 3), cluster.run("get", "k", at: 3)].map { cluster.wait($0).text } == ["old", "old"])

@@ -68,7 +68,7 @@ import Testing
     }
 
     /// A node that a CPU quota stops for 90 ms at a time is starved. One that takes a step every 10 ms is only busy.
-    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func lateNodeCountsAsStarvedOnlyIfItWasStalled(gap: Int64, starvation: Int64)
+    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func throttledNodeIsStarvedButBusyNodeIsNot(gap: Int64, starvation: Int64)
         throws
     {
         let clock = try LoneShard()
@@ -102,7 +102,7 @@ import Testing
         limiter.recordHandover(at: at(10_000), backoff: 8)
         var count = 0
         while limiter.mayHandOverLeadership(at: at(11_600)) {
-            limiter.recordHandover(at: at(11_600), backoff: 8, isStarving: true)
+            limiter.recordHandover(at: at(11_600), backoff: 8, isStarvedOfCPU: true)
             count += 1
         }
         #expect(count == 20)

@@ -7,7 +7,7 @@ import DecreeSharding
 import Testing
 
 @Suite struct EmptyShardTests {
-    @Test func aGroupThatBeginsEmptyServesNothingBeforeItsNodeKnowsTheMap() throws {
+    @Test func emptyGroupServesNothingUntilShardMapIsKnown() throws {
         let shard = try LoneShard(firstRange: try KeyRange(text: "*"))
         var replies: [ServiceReply] = []
         for command in [Command.mutation(Mutation.request("INCR k")), .query(Query.request("GET absent"))] {

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct FanOutWaitTests {
     /// Plays the leaders of both shards.
-    private final class Shards: StandInShard, NodeDescriber {
+    private final class Shards: StandInShard, NodeStatusProvider {
         var waits: [(ServiceReply) -> Void] = []
         var stopCount = 0
         var timers: [() -> Void] = []
@@ -33,7 +33,7 @@ import Testing
         }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
-            nodeDescriber: shards, random: { 3 },
+            nodeStatusProvider: shards, random: { 3 },
             clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { shards.timers.append($1) }),
             crossShardPort: NoCrossShardRuns())
         var replies: [ServiceReply] = []

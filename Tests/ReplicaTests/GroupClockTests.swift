@@ -6,7 +6,7 @@ private let nodes = (1...3).map { NodeID(rawValue: $0) }
 private let day: UInt64 = 86_400_000
 
 @Suite struct GroupClockTests {
-    private let all = TableHashVoters(voters: nodes, quorumSize: 2)
+    private let all = VoterSet(voters: nodes, quorumSize: 2)
 
     private func after(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
 
@@ -21,13 +21,13 @@ private let day: UInt64 = 86_400_000
     }
 
     @Test(arguments: [[10 * day, 11 * day, 10 * day], [10 * day, 10 * day, 9 * day], [11 * day, nil, 10 * day]] as [[UInt64?]])
-    func oneWrongClockDoesNotMoveTheTime(clocks: [UInt64?]) {
+    func oneWrongWallClockDoesNotAffectGroupTime(clocks: [UInt64?]) {
         var clock = clock(clocks, at: after(5))
         if clock.unixMilliseconds(at: after(5)) == nil { clock.slewTowardsWallClocks(of: all, at: after(505)) }
         #expect(clock.unixMilliseconds(at: after(507)) == 10 * day + 502)
     }
 
-    @Test func aSlowClockOfTheFirstQuorumDoesNotMakeTheTimeLag() {
+    @Test func groupTimeWaitsForThirdClockIfFirstTwoDisagree() {
         var clock = clock([10 * day, 9 * day, nil], at: after(5))
         clock.slewTowardsWallClocks(of: all, at: after(504))
         #expect(clock.unixMilliseconds(at: after(504)) == nil)
@@ -44,7 +44,7 @@ private let day: UInt64 = 86_400_000
         #expect(clock.unixMilliseconds(at: after(50)) == day + 650)
     }
 
-    @Test func aPromiseAloneDoesNotSetTheTimeBack() {
+    @Test func slowClockReportedOnlyInPromiseDoesNotSetGroupTime() {
         var clock = GroupClock()
         clock.record(wallClock: Stamp(rawValue: day + 600), of: nodes[0], at: after(0))
         clock.record(wallClock: Stamp(rawValue: day), of: nodes[1], at: after(0), inPromise: true)
@@ -52,7 +52,7 @@ private let day: UInt64 = 86_400_000
         #expect(clock.unixMilliseconds(at: after(900)) == nil)
     }
 
-    @Test func aQuorumThatAgreesWaitsForNoOtherClock() {
+    @Test func groupTimeIsKnownOnceAQuorumOfClocksAgrees() {
         #expect(clock([day + 100, nil, day], at: after(5)).unixMilliseconds(at: after(7)) == day + 2)
     }
 
@@ -61,7 +61,7 @@ private let day: UInt64 = 86_400_000
     }
 
     /// The wall clocks jump ahead by a day. Keys with a TTL of a minute still live for a minute.
-    @Test func theTimeIsCorrectedSlowly() {
+    @Test func groupTimeSlewsGraduallyAfterWallClocksJump() {
         var clock = clock([day, day, day], at: after(0))
         for second in 1...60 as ClosedRange<UInt64> {
             let now = after(Int64(second) * 1000)

@@ -28,7 +28,7 @@ import Testing
     }
 
     /// Logs of release 0.2.0 have the uncorrected write.
-    @Test func oldEntryStillDropsTheTTL() throws {
+    @Test func keepTTLInOldLogEntryStillDropsCollectionsTTL() throws {
         var table = ShardTable()
         for request in ["SADD key member", "PEXPIREAT key 4200000000000", "SET key value KEEPTTL"] { try table.run(.request(request)) }
         #expect(try table.table.answer(.request("PEXPIRETIME key")) == table.table.answer(.request("PTTL key")))

@@ -30,7 +30,7 @@ import Testing
         #expect(removalTimes.count == 1)
     }
 
-    @Test func removalUsesTheSearchsTimeAfterTheClockIsSetBack() throws {
+    @Test func expiredKeysAreRemovedAsOfSearchTimeIfClockGoesBack() throws {
         // A correction is due after a second, and moves the time by up to a thousandth of the span since the last one.
         // The first one here leaves the time at a whole millisecond, and the second one in the middle of one.
         jump(by: .milliseconds(2_000))

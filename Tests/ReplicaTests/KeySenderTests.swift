@@ -235,7 +235,7 @@ struct KeySenderTests {
         #expect(Int(count) == number * (isOneList ? 20 : 3))
     }
 
-    @Test func aWatchedKeyThatIsAbsentKeepsItsVersion() throws {
+    @Test func absentKeyKeepsItsWatchVersionAcrossMove() throws {
         let move = try Move()
         let keys = [Self.key, Array("mn".utf8)]
         try move.source.run(.watchAbsent(keys: keys))
@@ -369,7 +369,7 @@ struct KeySenderTests {
     }
 
     /// The changes alone would take 500 steps.
-    @Test func aQueueWithMoreChangesThanElementsIsCopiedAgain() throws {
+    @Test func listIsRecopiedWholeIfChangesOutnumberElements() throws {
         let move = try Move()
         func push(_ value: UInt8) throws {
             try move.source.run(.request("RPUSH ? ?", [Self.key], Array(repeating: [value], count: 30)))
@@ -389,7 +389,7 @@ struct KeySenderTests {
     }
 
     /// 50 elements are copied during each write delay, and 100 more are pushed after it.
-    @Test(arguments: [true, false]) func aListThatOutrunsTheCopyIsHandedOverAnyway(isCapped: Bool) throws {
+    @Test(arguments: [true, false]) func handoverFinishesThoughListGrowsFasterThanCopy(isCapped: Bool) throws {
         // No step is quick enough to grow.
         let move = try Move(electionTimeout: .zero)
         var last: UInt8 = 0
@@ -465,7 +465,7 @@ struct KeySenderTests {
         let move = try Move()
         let other = KeyBounds(lower: Self.key, upper: nil)
         try move.target.run(.transfer(.prepare(attempt: 1, other)))
-        try move.target.run(.transfer(.open(attempt: 1, time: 0, slotsBefore: 0)))
+        try move.target.run(.transfer(.open(attempt: 1, time: 0, sourceSlotCount: 0)))
         try move.source.run(.write(SetString(key: Self.key, value: [1])))
         move.sender.start()
         #expect(move.run { move.sender.reasonKeysCannotMove == .shardNotEmpty })

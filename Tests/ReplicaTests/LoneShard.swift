@@ -263,7 +263,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 guard machine.deferred.lock(query) else {
                     return (try? machine.answer(query, from: rows, at: time.groupClockMilliseconds)) ?? .done
                 }
-                return .failed(machine.deferred.stall(query) ? .undecided : .locked)
+                return .failed(machine.deferred.hasStalledLock(query) ? .undecided : .locked)
             }
             server.handleStorageEvent(.readsAnswered(outcomes))
         }

@@ -15,7 +15,7 @@ import Testing
         shard.holdsReads = true
     }
 
-    @Test func aReadThatIsSentAgainRunsOnce() {
+    @Test func resentReadRunsOnce() {
         var reply: ServiceReply?
         let count = shard.queries.count
         shard.server.execute(.query(.get(key: [1])), isLocal: false) { reply = $0 }

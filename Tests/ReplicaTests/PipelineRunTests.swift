@@ -8,7 +8,7 @@ import DecreeSharding
 import Testing
 
 /// Four shards own the keys that begin with a, b, c and d. The test decides when they answer.
-private final class FourShards: CrossShardPort, NodeDescriber {
+private final class FourShards: CrossShardPort, NodeStatusProvider {
     private final class Shard: StandInShard {
         var pending: [(command: Command, completion: (ServiceReply) -> Void)] = []
 
@@ -37,7 +37,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         }
         router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: shards,
-            nodeDescriber: self, random: { 3 },
+            nodeStatusProvider: self, random: { 3 },
             clock: RouterClock(wallMilliseconds: { 0 }, now: { [unowned self] in now }, runAfter: { _, _ in }), crossShardPort: self)
         var commands: [PipelinedCommand] = []
         for (index, line) in pipeline.split(separator: ";").enumerated() {
@@ -100,7 +100,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         #expect(shards.succeeded.values.count { $0 } == pipeline.split(separator: ";").count)
     }
 
-    @Test func readsOfCollectionsStayInTheirShard() throws {
+    @Test func singleShardCollectionReadsAreNotBatchedWithCrossShardRead() throws {
         let asked = try shards.run("SCARD a1;SCARD a2;SCARD a3;SINTER a4 b4")
         #expect(asked.first == "a1+a2+a3")
     }
@@ -111,7 +111,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         #expect(shards.succeeded == [0: true, 1: false, 2: true, 3: true])
     }
 
-    @Test func aBusyKeyFailsNoLaterReadOfOtherKeys() throws {
+    @Test func busyKeyFailsOnlyTheReadsThatUseIt() throws {
         shards.busyKey = "a1"
         _ = try shards.run("SCARD a1;SINTER a1 b1;SCARD a3;EXISTS a4 b4")
         #expect(shards.succeeded == [0: false, 1: false, 2: true, 3: true])

@@ -18,7 +18,7 @@ struct Scripts: BudgetedProcedurePort {
             return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key))
         }
         guard name != "slow", let found = try? [rows.row(of: key)] else { return nil }
-        let row = isDue(found[0]?.expiresAt, at: rows.expiryClockMilliseconds) ? nil : found[0]
+        let row = hasExpiryPassed(found[0]?.expiresAt, at: rows.expiryClockMilliseconds) ? nil : found[0]
         let reply = (try? row?.string().bytes) ?? (try? row?.collection()).map { bytes("\($0.count)") } ?? bytes("-")
         let writes: [Mutation] =
             switch name {
@@ -94,7 +94,7 @@ private final class Leader {
         case .outcome(.value(let value?)): String(decoding: value, as: UTF8.self)
         case .outcome(.integer(let number)): "\(number)"
         case .outcome(.set): "OK"
-        case .outcome(ScriptRead.needsEntry): "entry"
+        case .outcome(ScriptRead.needsLogEntry): "entry"
         case .failed(let failure): "\(failure.codeAndText.code)"
         default: "\(reply)"
         }
@@ -180,7 +180,7 @@ private final class Leader {
         var readCount = 0
         for _ in 0..<96 {
             leader.shard.server.execute(.query(.script(ScriptRead(script("costly", "first")))), isLocal: false) {
-                if $0 != .outcome(ScriptRead.needsEntry) { readCount += 1 }
+                if $0 != .outcome(ScriptRead.needsLogEntry) { readCount += 1 }
             }
         }
         leader.shard.run(for: .milliseconds(0))
@@ -249,7 +249,7 @@ private final class Leader {
         #expect(leader.outcomes(3) == [.transaction([.value(bytes(large))]), .failed(.alreadyAnswered)])
     }
 
-    @Test func aSlowScriptHoldsUpOnlyTheCommandsThatFollowIt() throws {
+    @Test func slowScriptDelaysOnlyCommandsThatDependOnIt() throws {
         let leader = try Leader()
         leader.send(.procedure(script("slow", "k", .amongCommands)), .request("APPEND k 2"), .procedure(script("increment", "first")))
         #expect(leader.replies == ["2"])
@@ -272,7 +272,7 @@ private final class Leader {
     }
 
     /// The transaction already holds locks here, so its next lock overtakes the script's claim.
-    @Test func commandWaitsForItsEarlierScriptThatALockOvertook() throws {
+    @Test func commandStaysBehindEarlierScriptThatRerunsAfterALock() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
         leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("x")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
@@ -344,7 +344,7 @@ private final class Leader {
         #expect(leader.outcomes(3).last == .value(bytes("a")) && leader.outcomes(4) == [.value(bytes("-"))])
     }
 
-    @Test func aScriptBehindACommandThatIsTooLargeToStageRunsOnItsOwnThread() throws {
+    @Test func scriptAfterLargeUnappliedWriteRunsOnScriptThread() throws {
         var limits = ShardLimits()
         limits.procedureInstructionsMax = 2000
         let leader = try Leader(limits: limits)
@@ -387,7 +387,7 @@ private final class Leader {
         #expect(!leader.outcomes(3).isEmpty)
     }
 
-    @Test func onAFullDiskADeleteDoesNotWaitForEachWriteBeforeIt() throws {
+    @Test func deleteOnFullDiskIsNotDelayedByEarlierRefusedWrites() throws {
         let leader = try Leader()
         leader.shard.tell(.freeSpaceChanged(hasFreeSpace: false))
         leader.send(Array(repeating: set("k", "1"), count: 200) + [.request("DEL first")])

@@ -60,7 +60,7 @@ import Testing
     }
 
     /// Logs of release 0.2.0 have the uncorrected read.
-    @Test func oldEntryStillCreatesNoConsumer() throws {
+    @Test func pendingReadInOldLogEntryCreatesNoConsumer() throws {
         var table = ShardTable()
         for request in ["XADD stream 1-0 a b", "XGROUP CREATE stream group 0"] { try table.run(.request(request)) }
         try table.run(read())

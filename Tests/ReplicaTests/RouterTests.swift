@@ -34,7 +34,7 @@ import Testing
         id: NodeID(rawValue: 1), name: "dc1", datacenter: "D", peer: Address(host: "h", port: 1), client: Address(host: "h", port: 2),
         http: nil)
 
-    private final class Describer: NodeDescriber {
+    private final class Describer: NodeStatusProvider {
         func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
     }
@@ -46,7 +46,7 @@ import Testing
         return reply
     }
 
-    @Test func anOperatorsRequestGoesToItsShard() {
+    @Test func adminRequestIsRoutedToNamedShard() {
         #expect(administer(.makeSnapshot(shard: "shard2")) == .done)
         #expect(second.tasks == [.makeSnapshot])
         #expect(first.tasks.isEmpty)
@@ -75,7 +75,7 @@ import Testing
         let cluster = ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings())
         let clock = RouterClock(wallMilliseconds: { 0 }, now: { [first] in first.answeredAt }, runAfter: { $1() })
         router = Router(
-            cluster: cluster, shards: [first, second], nodeDescriber: Describer(), random: { 3 }, clock: clock,
+            cluster: cluster, shards: [first, second], nodeStatusProvider: Describer(), random: { 3 }, clock: clock,
             crossShardPort: NoCrossShardRuns())
     }
 
@@ -107,7 +107,7 @@ import Testing
         }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings()),
-            shards: [first, second], nodeDescriber: Describer(), random: { 3 },
+            shards: [first, second], nodeStatusProvider: Describer(), random: { 3 },
             clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { _, _ in }),
             crossShardPort: NoCrossShardRuns())
         let sort = try Command(request: ["SORT", "a", "GET", "a*"].map(bytes))
@@ -116,14 +116,14 @@ import Testing
         #expect(!first.asked.contains(sort))
     }
 
-    @Test func manyKeysOfOneShardStayOneCommand() {
+    @Test func multiKeyCommandWithinOneShardIsNotSplit() {
         let command = Command.query(.read(GetStrings(keys: [bytes("a1"), bytes("a2")])))
         first.answer = { _ in .outcome(.values([nil, [1]])) }
         #expect(reply(to: .command(command)) == .outcome(.values([nil, [1]])))
         #expect(first.asked == [command])
     }
 
-    @Test func localValuesOfTwoShardsComeBackInTheOrderAsked() {
+    @Test func localMgetAcrossShardsKeepsKeyOrder() {
         let answer: (Command) -> ServiceReply = { command in
             guard let keys = (command.operation as? GetStrings)?.keys else { return .outcome(.done) }
             return .outcome(.values(keys))
@@ -135,7 +135,7 @@ import Testing
         #expect(second.asked == [.query(.read(GetStrings(keys: [bytes("b1"), bytes("b2"), bytes("b1")])))])
     }
 
-    @Test func localCountsOfTwoShardsAreAddedUp() {
+    @Test func localExistsAcrossShardsSumsTheCounts() {
         first.answer = { _ in .outcome(.integer(1)) }
         second.answer = { _ in .outcome(.integer(2)) }
         let keys = ["a1", "b1", "b2"].map(bytes)
@@ -203,7 +203,7 @@ import Testing
     }
 
     /// Some clients store numbers as doubles.
-    @Test func aCursorIsExactAsADouble() throws {
+    @Test func scanCursorRoundTripsThroughDouble() throws {
         for ordinal in [0, 1, 31, 32, 33, 511, 1023] {
             for after: UInt64 in [0, 1, 4096, 1 << 37 - 1, 1 << 37, 1 << 40 + 5, 1 << 42 - 1] {
                 let cursor = try #require(ScanCursor(shardOrdinal: ordinal, afterRowID: after))
@@ -247,7 +247,7 @@ import Testing
         #expect(reply(to: .randomKey(isLocal: false)) == .outcome(.value(nil)))
     }
 
-    @Test func aRandomKeyIsFoundBehindManyShardsWhoseKeysHaveExpired() throws {
+    @Test func randomKeySkipsShardsWithOnlyExpiredKeys() throws {
         let descriptions = try "abcdefghijkl".map { name in
             ShardDescription(id: ShardID(name: "\(name)"), name: "\(name)", keys: try KeyRange(text: "\(name)*"), preferredLeader: nil)
         }
@@ -256,7 +256,7 @@ import Testing
         shards.last?.answer = { .outcome($0 == .query(.count) ? .integer(1) : .value([7])) }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: descriptions, settings: ClusterSettings()),
-            shards: shards, nodeDescriber: Describer(), random: { 3 },
+            shards: shards, nodeStatusProvider: Describer(), random: { 3 },
             clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, runAfter: { $1() }),
             crossShardPort: NoCrossShardRuns())
         var reply: ServiceReply?

@@ -57,7 +57,7 @@ struct ScenarioTests {
         #expect(world.now - start <= .milliseconds(4100))
     }
 
-    @Test func aRetryAtANewLeaderAppliesOnce() throws {
+    @Test func writeRetriedAtNewLeaderIsAppliedOnce() throws {
         let world = try makeWorld()
         // The leader's messages still reach the others, so the command is chosen. But the client's node gets neither the answer nor the
         // chosen index.
@@ -75,7 +75,7 @@ struct ScenarioTests {
         finish(world)
     }
 
-    @Test func aForwardedCommandIsAnsweredThoughTheOutcomeIsLost() throws {
+    @Test func forwardedWriteIsAnsweredLocallyIfLeadersReplyIsLost() throws {
         let world = try makeWorld()
         world.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
         let asked = world.now

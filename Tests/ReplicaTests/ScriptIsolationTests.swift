@@ -175,7 +175,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["first", "later", "script"])
     }
 
-    @Test func aScriptThatWritesNothingStillSeesItsConnectionsUnappliedScript() throws {
+    @Test func readOnlyScriptSeesUnappliedScriptWritesOfItsConnection() throws {
         let leader = try Leader()
         leader.sendScript("one", key: "k", connection: 1)
         leader.sendScript("two", key: "k", connection: 1)
@@ -188,7 +188,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.isEmpty)
     }
 
-    @Test func scriptThatReadsAKeyWithUnloggedExpiryKeepsItsConditions() throws {
+    @Test func scriptThatReadsKeyWithUnloggedExpiryConflictsWithItsOverwrite() throws {
         let leader = try Leader()
         leader.send("set", .request("SET other 1 PX 100"))
         leader.shard.heldSearches = []
@@ -268,7 +268,7 @@ private final class Leader: ProcedurePort {
         return leader
     }
 
-    @Test func writesAndScriptsWaitForAScriptThatWorksThroughMuchData() throws {
+    @Test func commandsQueuedBehindDataHeavyScriptDoNotTimeOut() throws {
         let leader = try leaderWithLongScript(count: 24_000)
         leader.send("write", push("list"))
         leader.sendScript("next", key: "list")
@@ -372,7 +372,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.contains("script"))
     }
 
-    @Test(arguments: [("k", UInt64(2)), ("undeclared", 1)]) func aScriptReadsTheWritesBeforeIt(key: String, connection: UInt64) throws {
+    @Test(arguments: [("k", UInt64(2)), ("undeclared", 1)]) func scriptWaitsForEarlierWrites(key: String, connection: UInt64) throws {
         let leader = try Leader()
         leader.send("first", set(key, "old"))
         leader.shard.heldCommits = []
@@ -397,7 +397,7 @@ private final class Leader: ProcedurePort {
     }
 
     /// The first script's effects fail, so the second may have been stopped by a state that never exists.
-    @Test func aScriptThatWasStoppedOverUnappliedEffectsRunsAgain() throws {
+    @Test func stoppedScriptRerunsIfWritesItReadAreDiscarded() throws {
         let leader = try Leader()
         leader.sendScript("one", key: "k")
         leader.sendScript("two", key: "k")
@@ -533,7 +533,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.error(of: "script")?.contains("killed") == true)
     }
 
-    @Test func aKillSparesAScriptThatWaitsForItsNextRun() throws {
+    @Test func scriptKillDoesNotStopScriptWaitingToRerun() throws {
         let leader = try Leader()
         leader.lock("k", number: 1)
         leader.sendScript("script", key: "declared")
@@ -569,7 +569,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.outcomes["behind"] == .integer(isWatchedKeyChanged ? 30_001 : 30_002))
     }
 
-    @Test func aShortTransactionInABurstOfLongCommandsWaitsForNoSlowScript() throws {
+    @Test func shortTransactionAmongLongCommandsBypassesScriptThread() throws {
         let leader = try Leader()
         leader.shard.tableThreadEngine = Leader.EngineForSlowScripts()
         for (key, hundreds) in [("long0", 100), ("long1", 100), ("long2", 100), ("medium", 10)] {
@@ -585,7 +585,7 @@ private final class Leader: ProcedurePort {
         #expect(try leader.shard.commands.contains { try Command.mutation(SessionCommand(bytes: $0).mutation).asTransaction?.reply != nil })
     }
 
-    @Test func othersAreServedAmongLongTransactionsThatUseAWholeDatabase() throws {
+    @Test func writeOvertakesQueuedLongWholeDatabaseTransactions() throws {
         let leader = try Leader()
         for _ in 0..<300 { _ = leader.ask(.mutation(.request("RPUSH list ?", Array(repeating: [1], count: 100)))) }
         let parts: [Command] = [.mutation(push("list")), .query(.request("LPOS list none")), .query(.count)]
@@ -679,9 +679,9 @@ private final class Leader: ProcedurePort {
     }
 
     /// Without the correction that the leader adds to `KEEPTTL`, only a string would keep its TTL.
-    @Test func longTransactionGetsTheSameCorrectionsAsOtherEntries() throws {
+    @Test func keepTTLInLongTransactionPreservesCollectionsTTL() throws {
         var limits = ShardLimits()
-        limits.longCommandStepWorkUnitsMax = 50
+        limits.workUnitsPerStepMax = 50
         let shard = try LoneShard(limits: limits)
         shard.run()
         for _ in 0..<300 { _ = shard.ask(push("list")) }
@@ -694,9 +694,9 @@ private final class Leader: ProcedurePort {
     }
 
     /// The sender has no table, so its answers have a low limit. `XREADGROUP` stops at half of that.
-    @Test func aLongTransactionConsumesOnlyTheEntriesThatItsClientGets() throws {
+    @Test func xreadgroupInLongTransactionKeepsSendersReplySizeLimit() throws {
         var limits = ShardLimits()
-        (limits.remoteWriteAnswerBytesMax, limits.longCommandStepWorkUnitsMax) = (20_000, 50)
+        (limits.remoteWriteAnswerBytesMax, limits.workUnitsPerStepMax) = (20_000, 50)
         let (shard, node) = (try LoneShard(limits: limits), NodeID(rawValue: 9))
         shard.run()
         for _ in 0..<300 { _ = shard.ask(.request("XADD stream * field ?", [Bytes(repeating: 1, count: 100)])) }
@@ -732,7 +732,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.ask(.query(.read(StreamLastIDs(keys: [bytes("stream")])))) == .integers([Int64(time), 0]))
     }
 
-    @Test func aScriptThatOutlivesItsReplicaGetsNoRows() throws {
+    @Test func scriptReadsFailAfterReplicaIsRemoved() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         let run = try #require(leader.current)

@@ -5,7 +5,7 @@ import DecreeShardState
 import Testing
 
 struct SessionOrderTests {
-    @Test func aLeaderForgetsIdleSessionsAndKeepsThoseInFlight() {
+    @Test func leaderEvictsIdleSessionsButNotThoseWithWritesInFlight() {
         var order = SessionOrder(ballot: Ballot(round: 1, node: NodeID(rawValue: 1)))
         let busy = SessionID(node: 1, random: 1)
         for number in 1...UInt64(3 * Sessions.sessionsMax) {

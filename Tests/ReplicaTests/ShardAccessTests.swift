@@ -88,7 +88,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
 
 @Suite struct ShardAccessTests {
     /// A new or restored group begins at level 1, and its leader raises that right after its election.
-    @Test func commandsWaitUntilTheLeaderHasReachedTheFloor() throws {
+    @Test func commandsWaitUntilLeaderReachesMinimumFeatureLevel() throws {
         let node = try RemoteNode(knowsLevel: false)
         node.shard.execute(.query(.request("LLEN k")), isLocal: false) { _ in }
         for level in [1, Int(FeatureLevel.floor.rawValue)] {
@@ -102,7 +102,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     }
 
     /// A leader of the last release could not decode the command.
-    @Test(arguments: [FeatureLevel.v7, .v8]) func newCommandAndItsConnectionWaitForTheLevel(level: FeatureLevel) throws {
+    @Test(arguments: [FeatureLevel.v7, .v8]) func commandNeedingNewFeatureLevelBlocksOnlyItsConnection(level: FeatureLevel) throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []
         let queries: [Query] = [.request("LLEN k"), .request("LLEN other")]
@@ -125,7 +125,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(shard.sent.map(\.message).contains(.answer(token: 3, .integer(Int64(FeatureLevel.newest.rawValue)))))
     }
 
-    @Test func aWitnessLeavesLocalReadsToTheLeader() throws {
+    @Test func witnessForwardsLocalReadsToLeader() throws {
         let shard = try LoneShard(nodes: 3, isWitness: true)
         try #require(shard.server.report.role == .follower, "a replica that is no member forwards them anyway")
         #expect(shard.server.forwardsLocalReadsToLeader, "the simulator judges the staleness of a read by this")
@@ -136,7 +136,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     }
 
     /// The test answers for the table: first as a replica that is behind, then as the leader, and then as that replica again.
-    @Test func aLocalReadWaitsForItsLockIfTheLeaderHasHandedTheKeyOver() throws {
+    @Test func localReadOfLockedKeyWaitsIfLeaderReportsKeyMoved() throws {
         let shard = try LoneShard()
         shard.run()
         shard.holdsReads = true
@@ -221,7 +221,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().contains { if case .propose(let next, 1, _, _) = $0.message { next != session } else { false } })
     }
 
-    @Test func aWriteThatFindsItsSessionFullIsSentAgain() throws {
+    @Test func writeRefusedForFullSessionIsResent() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []
         for key in UInt8(2)...3 { node.shard.execute(.mutation(.write(DeleteKeys(keys: [[key]]))), isLocal: false) { replies.append($0) } }

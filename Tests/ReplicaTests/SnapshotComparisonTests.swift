@@ -11,7 +11,7 @@ struct SnapshotComparisonTests {
         at: .zero)
 
     private mutating func step(at milliseconds: Int64 = 0) -> SnapshotComparison.NextAction? {
-        comparison.nextAction(TableHashVoters(voters: nodes, quorumSize: 2), at: Instant(nanoseconds: milliseconds * 1_000_000))
+        comparison.nextAction(VoterSet(voters: nodes, quorumSize: 2), at: Instant(nanoseconds: milliseconds * 1_000_000))
     }
 
     private mutating func hear(_ hash: UInt64, from node: UInt16, isCopy: Bool = false) {
@@ -34,7 +34,7 @@ struct SnapshotComparisonTests {
         #expect(step() == .decided(.contradictedByQuorum))
     }
 
-    @Test mutating func aCopyOfAWrongTableDoesNotConfirmIt() {
+    @Test mutating func hashFromCopiedTableDoesNotConfirmSnapshot() {
         hear(5, from: 3, isCopy: true)
         #expect(step() == .requestHashes([nodes[1]]))
         hear(6, from: 2)

@@ -148,7 +148,7 @@ struct SnapshotFetchTests {
         #expect(fetch.storageRejectedSnapshot(at: now) == [.sendRequest(leader, request(0, of: 0))])
     }
 
-    @Test mutating func anUnwantedChunkIsIgnored() {
+    @Test mutating func unrequestedOutdatedOrTruncatedChunkIsIgnored() {
         #expect(fetch.received(chunk(0), from: follower, at: now) == [])
         begin()
         let old = SnapshotChunk(slot: 399, byteCount: 1, hash: 1, offset: 0, bytes: [1])

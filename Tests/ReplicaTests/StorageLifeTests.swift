@@ -182,7 +182,7 @@ struct StorageLifeTests {
         #expect(text.hasPrefix("ERR the node that leads can't be replaced"))
     }
 
-    @Test func aQuorumsTableHashGoesThroughTheLog() throws {
+    @Test func tableHashAgreedByQuorumIsAppendedToLog() throws {
         let shard = try LoneShard()
         shard.run()
         _ = shard.ask(set("a"))

@@ -40,7 +40,7 @@ struct StorageMailboxTests {
         #expect(mailbox.takeCompletions().map(\.ordinal) == [1])
     }
 
-    @Test func aReplicaInheritsNothingFromARemovedOne() {
+    @Test func removingReplicaDiscardsItsCompletionsAndAwaitedKinds() {
         #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
         mailbox.post(applied(1), fromShard: 0)
         mailbox.discardCompletions(0)
@@ -49,7 +49,7 @@ struct StorageMailboxTests {
         #expect(count == 1)
     }
 
-    @Test func anUnawaitedCompletionComesInOrderWithTheNext() {
+    @Test func unawaitedCompletionIsDeliveredBeforeNextAwaitedOne() {
         #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
         mailbox.post(applied(1), fromShard: 0)
         #expect(count == 0)

@@ -12,7 +12,7 @@ struct TableHashVotesTests {
     ) -> TableHashVotes.VoteResult {
         votes.add(
             TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: NodeID(rawValue: node),
-            TableHashVoters(voters: nodes, quorumSize: 2),
+            VoterSet(voters: nodes, quorumSize: 2),
             at: Self.instant(milliseconds))
     }
 
@@ -42,14 +42,14 @@ struct TableHashVotesTests {
         #expect(vote(3, 16, 9, at: 20) == .init(agreedHashToPropose: TableHash(slot: Slot(16), value: 5), nodesWithWrongHash: [nodes[2]]))
     }
 
-    @Test mutating func aWrongTableAndItsCopyDoNotOutvoteTheRightOne() {
+    @Test mutating func tableAndItsCopyDoNotOutvoteADifferingTable() {
         _ = vote(1, 8, 9)
         #expect(vote(3, 8, 9, isCopy: true) == .init(), "a copy says nothing by itself")
         #expect(vote(2, 8, 5).agreedHashToPropose == nil)
         #expect(votes.tick(at: Self.instant(2_000))?.reportedHashes.map(\.hash) == [9, 5, 9])
     }
 
-    @Test mutating func copiesCountWhenAllHashesMatch() {
+    @Test mutating func votesOfCopiedTablesCountIfAllHashesMatch() {
         _ = vote(1, 8, 5)
         _ = vote(2, 8, 5, isCopy: true)
         #expect(vote(3, 8, 5, isCopy: true).agreedHashToPropose == TableHash(slot: Slot(8), value: 5))
@@ -75,7 +75,7 @@ struct TableHashVotesTests {
         #expect(vote(9, 8, 1) == .init())
     }
 
-    @Test mutating func oldSlotsAreForgotten() {
+    @Test mutating func votesForOldSlotsAreDropped() {
         for slot in 1...UInt64(TableHashVotes.trackedSlotsMax) + 4 { _ = vote(1, slot * 8, 1) }
         #expect(vote(2, 8, 1) == .init(), "too old to be kept")
         #expect(vote(2, 20 * 8, 1).agreedHashToPropose != nil)

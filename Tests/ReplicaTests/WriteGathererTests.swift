@@ -52,7 +52,7 @@ private final class Writer {
         #expect(writer.clients.unansweredWriteCount == 0)
     }
 
-    @Test func anotherCommandOrConnectionEndsTheEntry() throws {
+    @Test func differentCommandOrConnectionStartsNewLogEntry() throws {
         let writer = try Writer()
         writer.send(["INCR a", "INCR a", "RENAME a b", "INCR a", "INCR a", "INCR a", "DEL a", "DEL b"], endsIteration: false)
         writer.send(["DEL c"], connection: 2)
@@ -67,7 +67,7 @@ private final class Writer {
         #expect(writer.counts == counts)
     }
 
-    @Test func keysThatLeaveTheShardShareNoEntryWithThoseThatStay() throws {
+    @Test func writesToMovingAndStayingKeysGetSeparateLogEntries() throws {
         let writer = try Writer()
         let own = writer.clock.server.settings
         let receiver = ShardDescription(id: ShardID(name: "z"), name: "z", keys: try KeyRange(text: "m.."), preferredLeader: nil)
@@ -79,7 +79,7 @@ private final class Writer {
         #expect(writer.counts == [2, 2, 1])
     }
 
-    @Test func aRetryKeepsItsEntries() throws {
+    @Test func retryResendsTheSameBatches() throws {
         let writer = try Writer()
         writer.send(["INCR a", "INCR b"])
         writer.send(["INCR c"])
@@ -97,7 +97,7 @@ private final class Writer {
         #expect(policy.lastDeletableSlot(durable: Slot(500), chosen: Slot(500), needed: []) == Slot(495))
     }
 
-    @Test func aSharedEntryWithoutWritesCountsAsOne() {
+    @Test func emptyWriteBatchCountsAsOneCommand() {
         var bytes = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .shared(["INCR a", "INCR b"])).bytes
         for index in bytes.indices.dropFirst(2) { bytes[index] = 0 }
         #expect(SessionCommand.commandCount(in: bytes) == 1)

@@ -70,7 +70,7 @@ import Testing
         #expect(try shard.run(versions) == .done)
         try shard.run(.transfer(.prepare(attempt: 2, keys)))
         #expect(try shard.run(versions) == .failed(.transferOutdated))
-        try shard.run(.transfer(.open(attempt: 2, time: 0, slotsBefore: 9)))
+        try shard.run(.transfer(.open(attempt: 2, time: 0, sourceSlotCount: 9)))
         #expect(try !holds(watched, in: shard))
     }
 

@@ -102,7 +102,7 @@ import Testing
         return Int64(number(field, in: bits))
     }
 
-    @Test(arguments: 1...8 as ClosedRange<UInt64>) func fieldsOfAnyWidthAreReadAndWritten(seed: UInt64) throws {
+    @Test(arguments: 1...8 as ClosedRange<UInt64>) func bitfieldOfAnyWidthMatchesTheModel(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         for _ in 0..<200 {
             let value = (0..<Int.random(in: 0...20, using: &random)).map { _ in UInt8.random(in: 0...255, using: &random) }
@@ -121,7 +121,7 @@ import Testing
         }
     }
 
-    @Test func aFieldBeyondTheLongestValueIsRefused() throws {
+    @Test func bitfieldAndSetrangeBeyondValueSizeLimitAreRefused() throws {
         var shard = try Shard(machine: StateMachine(valueBytesMax: 4))
         let operations = [FieldOperation(field(31, 2), .set(1, .wrap))]
         #expect(try shard.run(.changeBits(key: Self.key, operations: operations)) == .failed(.valueTooLarge))

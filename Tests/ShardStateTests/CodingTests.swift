@@ -46,7 +46,7 @@ import Testing
     ]
 
     private static let transfers: [Mutation] = [
-        .transfer(.begin(receiver: .max, KeyBounds(lower: bytes("a"), upper: nil))), .transfer(.takeBack(receiver: 0, attempt: .max)),
+        .transfer(.begin(receiver: .max, KeyBounds(lower: bytes("a"), upper: nil))), .transfer(.resumeServing(receiver: 0, attempt: .max)),
         .transfer(.handOver(receiver: 1, attempt: 2)), .transfer(.remove(receiver: 1, after: 3)),
         .transfer(.prepare(attempt: 1, KeyBounds(lower: [], upper: bytes("b")))),
         .transfer(
@@ -58,13 +58,14 @@ import Testing
                     .elements(key: bytes("a"), [.init(subkey: [1], value: nil), .init(subkey: [2], value: [])]), .removed(key: bytes("a")),
                 ])),
         .transfer(
-            .establish(KeyTransfers(first: .all, departures: [KeyTransfer(.split(to: 2), keys: .all, attempt: 9, stage: .handingOver)]))),
+            .restoreRanges(KeyTransfers(first: .all, departures: [KeyTransfer(.split(to: 2), keys: .all, attempt: 9, stage: .handingOver)]))
+        ),
         .transfer(.claim(.all, isAwaited: false)), .transfer(.claim(KeyBounds(lower: [1], upper: [2]), isAwaited: true)),
         .transfer(.libraries(attempt: 1, .delete(name: [1]))), .transfer(.put(attempt: 1, [], ignoresExpiry: false)),
-        .transfer(.open(attempt: 1, time: 2, slotsBefore: 3, recordsSizes: true)),
+        .transfer(.open(attempt: 1, time: 2, sourceSlotCount: 3, recordsSizes: true)),
         .transfer(.merge(of: 1, .prepare(attempt: 1, .all, keepsSizes: true))),
         .transfer(.remove(receiver: 1, after: 3, sizes: Array(repeating: 300, count: 3 * Database.count))),
-        .transfer(.open(attempt: 1, time: 2, slotsBefore: .max)), .write(Flush(database: .first)),
+        .transfer(.open(attempt: 1, time: 2, sourceSlotCount: .max)), .write(Flush(database: .first)),
     ]
 
     static let queries: [Query] = [

@@ -174,11 +174,11 @@ import Testing
         // Time goes on without commands.
         let question = try Query.request("HPTTL h FIELDS 1 a")
         #expect(try shard.table.answer(question, at: 1_100) == .integers([400]))
-        #expect(try shard.table.answer(.read(GetTimeToLive(key: Self.key, isInstant: true))) == .integer(-1))
+        #expect(try shard.table.answer(.read(GetTimeToLive(key: Self.key, isAbsoluteTime: true))) == .integer(-1))
         // The row's expiry time is that of the first field to expire.
         #expect(shard.table.rows.row(of: Self.key)?.expiresAt == 1_500)
         try shard.run(.write(Expire(key: Self.key, .until(20_000), condition: .always)), at: 1_400)
-        #expect(try shard.table.answer(.read(GetTimeToLive(key: Self.key, isInstant: true))) == .integer(20_000))
+        #expect(try shard.table.answer(.read(GetTimeToLive(key: Self.key, isAbsoluteTime: true))) == .integer(20_000))
         #expect(shard.table.rows.row(of: Self.key)?.expiresAt == 1_500)
 
         // The expired field is not removed yet, but is no longer visible.

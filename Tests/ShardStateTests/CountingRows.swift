@@ -13,7 +13,7 @@ final class CountingRows: ReadableRows {
     var count: UInt64 { base.count }
     var others: OtherDatabaseKeyCounts { base.others }
     var largestID: UInt64 { base.largestID }
-    var nextCollection: UInt64 { base.nextCollection }
+    var nextCollectionID: UInt64 { base.nextCollectionID }
     func value(of key: [UInt8]) throws -> [UInt8]? { try base.value(of: key) }
     func length(of key: [UInt8]) throws -> Int? { try base.length(of: key) }
     func state(of key: [UInt8]) -> KeyState? { base.state(of: key) }

@@ -71,7 +71,7 @@ private let last = Database(15) ?? .first
         }
     }
 
-    @Test func aTransactionSeesAnEmptiedDatabase() throws {
+    @Test func flushdbInTransactionEmptiesOnlyItsDatabase() throws {
         var shard = try Shard()
         for key in [bytes("a"), second.stored(bytes("a")), second.stored(bytes("b"))] {
             try shard.run(.write(SetString(key: key, value: bytes("1"))))

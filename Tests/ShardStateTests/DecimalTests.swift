@@ -49,7 +49,7 @@ import Testing
         #expect(try sum("9e4931", "1e4931") == .failed(.notFinite))
     }
 
-    @Test func anAbsentKeyCountsAsZeroAndALongResultIsRefused() throws {
+    @Test func incrementStartsAtZeroAndRefusesOversizedResult() throws {
         var shard = try Shard()
         #expect(try shard.run(.incrementDecimal(key: bytes("a"), by: bytes("0.5"), resultBytesMax: 3)) == .value("0.5"))
         #expect(try shard.run(.incrementDecimal(key: bytes("a"), by: bytes("0.25"), resultBytesMax: 3)) == .failed(.valueTooLarge))

@@ -31,7 +31,7 @@ import Testing
         #expect(!SessionCommand.needsLimits(command(.set("a", "b")).bytes))
     }
 
-    @Test(arguments: EntryRules.allCases) func singleDatabaseFlushCarriesItsRulesFromLevelSeven(rules: EntryRules) throws {
+    @Test(arguments: EntryRules.allCases) func flushdbEntryEncodesItsRulesVersionFromLevelSeven(rules: EntryRules) throws {
         let unlimited: Bytes = command(.write(Flush(database: Database(1)))).bytes
         var proposal: Bytes = unlimited
         SessionCommand.add(answerBytesMax: 77, workMax: 500, rules: rules, to: &proposal)
@@ -42,12 +42,12 @@ import Testing
         #expect(read.bytes == proposal)
     }
 
-    @Test(arguments: [65_535, 65_536, 70_000]) func aFirstKeyOfAnyLengthIsEncoded(length: Int) throws {
+    @Test(arguments: [65_535, 65_536, 70_000]) func commandWithFirstKeyAround64KiBRoundTrips(length: Int) throws {
         let long = command(try .request("LPOP", [Array(repeating: 1, count: length)]))
         #expect(try SessionCommand(bytes: long.bytes) == long)
     }
 
-    @Test func aGroupReadThatIsTooLargeDeliversNothing() throws {
+    @Test func oversizedXreadgroupMarksNoEntryDelivered() throws {
         var shard = try Shard()
         for _ in 0..<3 {
             try shard.run(.request("XADD list * list", [Array(repeating: 1, count: 100)]))

@@ -34,7 +34,7 @@ import Testing
         for seed: UInt64 in 0..<20 { #expect(try StateMachine().answer(.randomKey(seed: seed, in: database), from: rows) == .value("key")) }
     }
 
-    @Test func thereIsNoRandomKeyIfAllHaveExpired() throws {
+    @Test func randomKeyIsNilIfAllKeysHaveExpired() throws {
         #expect(try StateMachine().answer(.randomKey(seed: 1), from: rows(expired: 3, lasting: [])) == .value(nil))
     }
 

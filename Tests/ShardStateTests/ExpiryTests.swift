@@ -8,7 +8,7 @@ import Testing
     }
 
     private func left(_ shard: Shard, _ key: String = "a") throws -> Outcome {
-        try shard.table.answer(.read(GetTimeToLive(key: bytes(key), isInstant: false)))
+        try shard.table.answer(.read(GetTimeToLive(key: bytes(key), isAbsoluteTime: false)))
     }
 
     @Test func keyExpiresWhenTheLogsTimeReachesItsExpiry() throws {
@@ -88,10 +88,10 @@ import Testing
     }
 
     @Test(arguments: [
-        ConditionCase(condition: .always, holds: [true, true, true]), ConditionCase(condition: .ifNone, holds: [true, false, false]),
-        ConditionCase(condition: .ifAny, holds: [false, true, true]), ConditionCase(condition: .ifLater, holds: [false, true, false]),
+        ConditionCase(condition: .always, holds: [true, true, true]), ConditionCase(condition: .ifNoTTL, holds: [true, false, false]),
+        ConditionCase(condition: .ifHasTTL, holds: [false, true, true]), ConditionCase(condition: .ifLater, holds: [false, true, false]),
         ConditionCase(condition: .ifEarlier, holds: [true, false, true]),
-        ConditionCase(condition: .ifAnyAndEarlier, holds: [false, false, true]),
+        ConditionCase(condition: .ifHasTTLAndEarlier, holds: [false, false, true]),
     ])
     func expireRespectsItsCondition(test: ConditionCase) throws {
         let before: [TimeToLive] = [.unlimited, .milliseconds(50), .milliseconds(500)]
@@ -117,7 +117,7 @@ import Testing
         var shard = try Shard()
         try shard.run(set("a", .milliseconds(100)), at: 1_000)
         #expect(try shard.run(.getAndExpire(key: bytes("a"), .until(3_000)), at: 1_000) == .value("1"))
-        #expect(try shard.table.answer(.read(GetTimeToLive(key: bytes("a"), isInstant: true))) == .integer(3_000))
+        #expect(try shard.table.answer(.read(GetTimeToLive(key: bytes("a"), isAbsoluteTime: true))) == .integer(3_000))
         let persist = Mutation.write(Expire(key: bytes("a"), .unlimited, condition: .always))
         #expect(try shard.run(persist) == .integer(1))
         #expect(try shard.run(persist) == .integer(0))

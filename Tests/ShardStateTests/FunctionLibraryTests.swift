@@ -35,7 +35,7 @@ import Testing
         #expect(try names(shard) == [bytes("x")])
     }
 
-    @Test func aFunctionsNameIsFreeOnceItsLibraryHasGone() throws {
+    @Test func functionNameIsReusableAfterItsLibraryIsRemoved() throws {
         for removal in [LibraryChange.delete(name: bytes("a")), .load([library("a", "g")], .replace), .load([], .flush)] {
             var shard = try Shard()
             try shard.run(.changeLibraries(.load([library("a", "F")], .append)))

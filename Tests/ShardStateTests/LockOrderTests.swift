@@ -63,12 +63,12 @@ private struct PipelinedShard {
         #expect(shard.late.map(\.sequence) == shard.pipeline.dropFirst().map(\.sequence))
     }
 
-    @Test func aSharedEntryWaitsAsAWhole() throws {
+    @Test func wholeWriteBatchWaitsIfOneKeyIsLocked() throws {
         var shard = try PipelinedShard()
         #expect(try shard.send(.shared(["INCR k", "INCR a"])) == deferred)
         try shard.apply(.step(workMax: .max))
         #expect(try shard.table.answer(.request("GET a")) == .value(nil))
-        #expect(!shard.table.machine.deferred.wantsStep)
+        #expect(!shard.table.machine.deferred.needsStep)
         try shard.apply(.twoPhase(.abort(transaction)))
         #expect(shard.late.map(\.outcome) == [.transaction([.integer(1), .integer(1)])])
     }
@@ -80,7 +80,7 @@ private struct PipelinedShard {
         #expect(try shard.send(.request("INCR a")) == deferred)
     }
 
-    @Test func pipelineOvertakesACommandThatOnlyWaitsForALongOne() throws {
+    @Test func pipelinedWriteOvertakesOneQueuedBehindLongCommand() throws {
         var shard = try PipelinedShard()
         shard.workMax = 20
         try shard.apply(.request("SADD long " + (0..<100).map(String.init).joined(separator: " ")))
@@ -97,7 +97,7 @@ private struct PipelinedShard {
         #expect(shard.late.map(\.outcome) == [.integer(11), .integer(21)])
     }
 
-    @Test func pipelineResumesOnceTheDecisionIsOverdue() throws {
+    @Test func pipelineResumesOnceBlockingTransactionIsOverdue() throws {
         var shard = try PipelinedShard()
         try shard.prepare("SET k 10")
         try shard.send(.shared(["INCR k", "INCR a"]))
@@ -150,7 +150,7 @@ private struct PipelinedShard {
         #expect(try shard.send(.shared(["HINCRBY h n 1", "HINCRBY h n 1"])) == deferred)
         #expect(try shard.apply(.request("HINCRBY h n 1")) == deferred)
         try shard.apply(.cancel(shard.table.machine.deferred.waitingWrites))
-        for _ in 0..<1000 where shard.table.machine.deferred.wantsStep { try shard.apply(.step(workMax: 200)) }
+        for _ in 0..<1000 where shard.table.machine.deferred.needsStep { try shard.apply(.step(workMax: 200)) }
         #expect(shard.late.map(\.outcome) == [.transaction([.integer(1), .integer(2)]), .integer(3)])
     }
 

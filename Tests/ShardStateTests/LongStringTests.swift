@@ -10,7 +10,7 @@ struct LongStringTests {
     private func paged(_ value: StringValue) -> PagedString? { if case .paged(let string) = value { string } else { nil } }
 
     /// The second length is near the end of a group of pages.
-    @Test(arguments: [StringValue.longBytesMin, (256 << 10) - 3]) func pagedStringMatchesAnArrayModel(length: Int) throws {
+    @Test(arguments: [StringValue.pagedBytesMin, (256 << 10) - 3]) func pagedStringMatchesAnArrayModel(length: Int) throws {
         var random = SplitMix64(seed: UInt64(length))
         var model = (0..<length).map { UInt8(truncatingIfNeeded: $0 % 251) }
         var value = StringValue.flat(model)
@@ -38,7 +38,7 @@ struct LongStringTests {
         #expect(StringValue.paged(first.string).bytes == first.bytes, "a copy keeps its bytes")
     }
 
-    @Test func aChangeCopiesOnePage() {
+    @Test func copyOnWriteCopiesOnlyTheChangedPage() {
         var value = StringValue.empty
         value.write([1], at: 400_000)
         var changed = value
@@ -69,10 +69,10 @@ struct LongStringTests {
     }
 
     @Test(arguments: ["SETBIT k 5 1", "APPEND k x", "SETRANGE k 9 x", "EXPIRE k 9"], [false, true])
-    func onlyEarlierLevelsChargeForTheWholeString(line: String, isEarlier: Bool) throws {
+    func smallChangeCostsWholeStringsWorkOnlyAtOldFeatureLevels(line: String, isEarlier: Bool) throws {
         var base = MemoryRows()
         try base.put(bytes("k"), Bytes(repeating: 0, count: 100 * Work.bytesPerUnit), slot: 1)
-        let limit = WorkLimit(1000, countsWholeStrings: isEarlier)
+        let limit = WorkLimit(1000, chargesWholeStrings: isEarlier)
         var rows = StagedRows(over: base, limit: limit)
         _ = try Interpreter().perform(try #require(Command.mutation(.request(line)).write), slot: 2, on: &rows)
         #expect(1000 - limit.workLeft == (isEarlier ? 214 : 18) + (line.hasPrefix("EXPIRE") ? Work.lookUp : 0))

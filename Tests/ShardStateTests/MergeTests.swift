@@ -40,7 +40,7 @@ import Testing
 
     private mutating func open(_ attempt: UInt64) throws -> Outcome {
         try low.run(step(.handOver(receiver: 2, attempt: attempt)))
-        return try high.run(step(.open(attempt: attempt, time: 0, slotsBefore: 1000)))
+        return try high.run(step(.open(attempt: attempt, time: 0, sourceSlotCount: 1000)))
     }
 
     private var preparedFlush: Mutation {
@@ -88,11 +88,11 @@ import Testing
         try high.run(step(.clear(attempt: 2, after: 0)))
         try high.run(step(.put(attempt: 2, [expiring])))
         try expectCounts(keys: 1, expiring: 0)
-        try high.run(step(.open(attempt: 2, time: 0, slotsBefore: 1000)))
+        try high.run(step(.open(attempt: 2, time: 0, sourceSlotCount: 1000)))
         try expectCounts(keys: 2, expiring: 1)
     }
 
-    @Test mutating func olderLevelMergeCanCountKeysOnceItsOldCopyIsCleared() throws {
+    @Test mutating func keyCountFailsUntilOldFormatMergeAttemptIsCleared() throws {
         let next = try copy("a", "b") + 1
         try high.run(step(.prepare(attempt: next, Self.moved, keepsSizes: true)))
         #expect(try high.table.answer(.count) == .failed(.keysElsewhere))
@@ -101,14 +101,14 @@ import Testing
         #expect(try high.table.answer(.count) == .integer(1))
     }
 
-    @Test mutating func aNewAttemptDeletesOnlyTheEarlierCopy() throws {
+    @Test mutating func mergeRetryDeletesOnlyKeysCopiedByEarlierAttempt() throws {
         _ = try copy("a", "b")
         try high.run(.set("y", "own"))
         #expect(try open(copy("a")) == .done)
         #expect(try ["a", "b", "x", "y"].map(high.value) == ["value of a", nil, "own", "own"])
     }
 
-    @Test(arguments: [false, true]) mutating func aFlushOfTheReceiverEndsTheAttempt(isPrepared: Bool) throws {
+    @Test(arguments: [false, true]) mutating func flushOfReceivingShardAbortsMergeAttempt(isPrepared: Bool) throws {
         let attempt = try copy("a", "b")
         try high.run(isPrepared ? preparedFlush : .write(Flush()))
         #expect(try open(attempt) == .failed(.transferOutdated))
@@ -134,7 +134,7 @@ import Testing
     }
 
     /// A split has left the receiver with a version of a key that the other shard has written and deleted since.
-    @Test mutating func aMergeDropsTheVersionsOfAbsentKeys() throws {
+    @Test mutating func mergeDropsStaleWatchVersionsOfAbsentKeys() throws {
         try low.run(.watchAbsent(keys: [bytes("c")]))
         let stale = low.table.machine.absentKeys
         high = try Shard(machine: StateMachine(transfers: high.table.machine.transfers, absentKeys: stale))
@@ -142,7 +142,7 @@ import Testing
         #expect(try high.table.answer(.modifiedSlots(keys: [bytes("c")])) == .integers([0]))
     }
 
-    @Test mutating func handoverFailsAsUndecidedBehindAnOverdueDecision() throws {
+    @Test mutating func handoverBlockedByOverdueTransactionFailsAsUndecided() throws {
         let handOver = try step(.handOver(receiver: 2, attempt: copy()))
         try low.run(preparedFlush)
         #expect(try low.run(handOver) == .failed(.locked))

@@ -11,7 +11,7 @@ import Testing
         #expect([UInt64](text: text) == numbers)
     }
 
-    @Test(arguments: 0..<8) func onlyDigitsAndSpacesAreRead(position: Int) {
+    @Test(arguments: 0..<8) func parserAcceptsOnlyDigitsAndSpaces(position: Int) {
         let accepted = (0...UInt8.max).filter { byte in
             var text = [UInt8]("99999999".utf8)
             text[position] = byte

@@ -70,7 +70,7 @@ import Testing
         #expect(try shard.run(effects(preconditions, [], [])) == conflict)
     }
 
-    @Test func aConflictStopsTheCommandsBehindTheScript() throws {
+    @Test func scriptConflictAlsoFailsLaterPipelinedCommands() throws {
         var shard = try Shard()
         let stale = ExpectedRow(key: bytes("a"), content: .string([1]), expiresAt: nil)
         #expect(try shard.send(effects(Preconditions(time: 0), [stale], [.append("order", "0")]), sequence: 1) == conflict)

@@ -12,7 +12,7 @@ import Testing
             Transaction(conditions: [], expected: expected, commands: mutations.map { .mutation($0) }, reply: bytes("the reply")))
     }
 
-    @Test func aScriptsReplyIsTheOutcome() throws {
+    @Test func applyingScriptEffectsReturnsScriptsReply() throws {
         var shard = try Shard()
         #expect(try shard.run(effects([], .set("a", "1"), .increment("a"))) == .value("the reply"))
         #expect(try shard.value("a") == "2")
@@ -46,7 +46,7 @@ import Testing
         if position == nil { procedure.sources = [] }
         if position == .amongProcedures { procedure.notes = [.run, .calls] } else if position != nil { procedure.tracker = 77 }
         var short = procedure
-        short.dropTexts()
+        short.dropScriptTexts()
         for sent in [procedure, short] {
             #expect(try Query(bytes: Query.script(ScriptRead(sent)).bytes) == .script(ScriptRead(sent)))
             let command = SessionCommand(session: .none, sequence: 1, answeredBelow: 1, mutation: .procedure(sent))
@@ -70,13 +70,13 @@ import Testing
         #expect(set.anchored(at: 1000) == fixed)
         #expect(fixed.anchored(at: 2000) == fixed)
         #expect(
-            Mutation.write(Expire(key: [1], .milliseconds(.max), condition: .ifAny)).anchored(at: 1000)
-                == .write(Expire(key: [1], .until(.max), condition: .ifAny)))
+            Mutation.write(Expire(key: [1], .milliseconds(.max), condition: .ifHasTTL)).anchored(at: 1000)
+                == .write(Expire(key: [1], .until(.max), condition: .ifHasTTL)))
         #expect(Mutation.getAndExpire(key: [1], .milliseconds(-5)).anchored(at: 1000) == .getAndExpire(key: [1], .until(995)))
     }
 
     /// The leader replaces a procedure with its effects. If it ever failed to, all replicas would still behave the same.
-    @Test func aProcedureInTheLogDoesNothing() throws {
+    @Test func unexecutedProcedureInLogIsANoOp() throws {
         var shard = try Shard()
         let procedure = Procedure(requests: [CopiedArguments([bytes("SET"), bytes("a"), bytes("1")])], keys: [bytes("a")])
         #expect(try shard.run(.procedure(procedure)) == .transaction(nil))

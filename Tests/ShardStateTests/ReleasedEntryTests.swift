@@ -68,14 +68,14 @@ import Testing
         }
     }
 
-    @Test func eachRequestBecomesTheReleasedEntry() throws {
+    @Test func requestsEncodeToSameLogEntriesAsInEarlierRelease() throws {
         for record in records {
             let time = try SessionCommand(bytes: record.entry).time
             #expect(entry(of: try record.parsed(at: time).command, at: time) == record.entry, record.line)
         }
     }
 
-    @Test func eachEntryGetsTheReleasedReply() throws {
+    @Test func logEntriesGiveSameRepliesAsInEarlierRelease() throws {
         var shard = try Shard()
         for record in records {
             let command = try SessionCommand(bytes: record.entry)
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func everyReleasedWriteHasAnEntry() throws {
+    @Test func recordedEntriesCoverEveryReleasedWriteOperation() throws {
         let recorded = try records.compactMap { Command.mutation(try SessionCommand(bytes: $0.entry).mutation).operation?.code }
         for variant in Catalog.variants where variant is any WriteOperation && variant.code.level <= 2 {
             #expect(recorded.contains { $0.number == variant.code.number && $0.isCollection == variant.code.isCollection }, "\(variant)")
@@ -105,7 +105,7 @@ import Testing
     }
 
     /// The log holds the elements, and not the 12 KiB of registers that they change.
-    @Test(arguments: [1, 10, 1_000]) func aHyperLogLogAddIsAboutAsLongAsItsElements(count: Int) throws {
+    @Test(arguments: [1, 10, 1_000]) func pfaddLogEntryIsAboutTheSizeOfItsElements(count: Int) throws {
         let elements = (0..<count).map { bytes("element \($0)") }
         let command = SessionCommand(session: Shard.session, sequence: 1, answeredBelow: 1, mutation: try .request("PFADD key", elements))
         let length = elements.reduce(0) { $0 + 1 + $1.count }

@@ -9,7 +9,7 @@ import Testing
         (63, "03f09f5b158a7a8cdad920bddc29b81c18a551f5"), (64, "0098ba824b5c16427bd7a1122a5a442a25ec644d"),
         (1000, "291e9a6c66994949b57ba5e650361e98fc36b1ba"),
     ])
-    func textsOfAnyLengthAreHashed(length: Int, hash: String) {
+    func hashesMatchReferenceAroundBlockBoundaries(length: Int, hash: String) {
         #expect(SHA1.hexadecimal([UInt8](repeating: UInt8(ascii: "a"), count: length)) == Array(hash.utf8))
     }
 }

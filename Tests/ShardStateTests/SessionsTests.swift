@@ -4,7 +4,7 @@ import DecreeShardState
 import Testing
 
 @Suite struct SessionsTests {
-    @Test func aRetryAppliesNothingAndAnswersTheSame() throws {
+    @Test func retryReturnsStoredOutcomeWithoutReapplying() throws {
         var shard = try Shard()
         let mutations: [Mutation] = [
             .increment("n"), .append("a", "x"), .set("s", "1", .ifAbsent), .write(GetAndDelete(key: bytes("s"))), .delete("a"),
@@ -19,7 +19,7 @@ import Testing
         #expect(outcomes[2] == .set(isApplied: true, previous: nil))
     }
 
-    @Test func sequencesMayComeInAnyOrder() throws {
+    @Test func outOfOrderCommandsAreEachAppliedOnce() throws {
         var shard = try Shard()
         for sequence in [5, 2, 4, 1] as [UInt64] { #expect(try shard.send(.append("a", "\(sequence)"), sequence: sequence) != .done) }
         for sequence in [1, 2, 4, 5] as [UInt64] { try shard.send(.append("a", "again"), sequence: sequence) }
@@ -38,7 +38,7 @@ import Testing
         #expect(try shard.value("n") == "2")
     }
 
-    @Test func anUnknownSessionAppliesNothing() throws {
+    @Test func commandOfUnknownSessionIsRefused() throws {
         var shard = try Shard()
         let other = SessionID(node: 2, random: 1)
         #expect(try shard.send(.increment("n"), sequence: 1, session: other) == .failed(.noSession))
@@ -73,7 +73,7 @@ import Testing
         #expect(try shard.send(.keepSession(), sequence: 0) == .done)
     }
 
-    @Test func openingAnOpenSessionForgetsNothing() throws {
+    @Test func reopeningSessionKeepsItsOutcomesAndTTL() throws {
         var shard = try Shard(timeToLive: 100)
         try shard.send(.increment("n"), sequence: 1)
         shard.stamp += 60
@@ -100,7 +100,7 @@ import Testing
         #expect(shard.table.takeSessionChanges().isEmpty)
     }
 
-    @Test func aSessionHasABoundOnItsOutcomes() throws {
+    @Test func sessionRefusesCommandsAtOutcomeCountLimit() throws {
         var shard = try Shard()
         let limit = UInt64(Sessions.outcomesMax)
         for sequence in 1...limit { try shard.send(.increment("n"), sequence: sequence) }
@@ -113,7 +113,7 @@ import Testing
         #expect(try shard.send(.increment("n"), sequence: limit + 1, answeredBelow: 2) == .integer(Int64(limit) + 1))
     }
 
-    @Test func aSessionHasABoundOnItsBytes() throws {
+    @Test func sessionRefusesCommandsAtOutcomeByteLimit() throws {
         var shard = try Shard()
         let value = [UInt8](repeating: 1, count: Sessions.outcomeBytesMax / 4)
         let key = bytes("a")
@@ -125,7 +125,7 @@ import Testing
         #expect(try shard.send(.increment("n"), sequence: 6, answeredBelow: 3) == .integer(1))
     }
 
-    @Test func aShardHasABoundOnItsSessions() throws {
+    @Test func shardRefusesNewSessionAtSessionLimit() throws {
         var shard = try Shard(timeToLive: 100)
         for number in 1..<UInt64(Sessions.sessionsMax) {
             #expect(try shard.send(.openSession(timeToLive: 100), sequence: 0, session: SessionID(node: 2, random: number)) == .done)
@@ -194,7 +194,7 @@ import Testing
         #expect(!SessionCommand.isReadable(bytes, atLevel: 7))
     }
 
-    @Test func answeredBelowMayJumpArbitrarilyFar() throws {
+    @Test func acknowledgingAnySequenceNumberFreesEarlierOutcomes() throws {
         var shard = try Shard()
         for sequence in 1...300 as ClosedRange<UInt64> {
             try shard.send(.increment("n"), sequence: sequence, answeredBelow: sequence > 20 ? sequence - 20 : 1)

@@ -7,7 +7,7 @@ import Testing
     private let applied = Outcome.set(isApplied: true, previous: nil)
     private let refused = Outcome.set(isApplied: false, previous: nil)
 
-    @Test func allPairsAreSetOnlyIfNoKeyExists() throws {
+    @Test func msetnxSetsNothingIfAnyKeyExists() throws {
         var shard = try Shard()
         func pairs(_ names: String...) -> Mutation {
             .write(SetStrings(pairs: names.map { .init(key: bytes($0), value: bytes($0)) }, onlyIfAbsent: true))

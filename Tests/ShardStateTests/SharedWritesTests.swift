@@ -177,7 +177,7 @@ private struct SharingShard {
         shard.time += 10
         shard.workMax = 200
         #expect(try shard.apply(.shared(["HSET h new v", "INCR a", "DEL h"])) == .failed(.deferred))
-        for _ in 0..<1000 where shard.table.machine.deferred.wantsStep {
+        for _ in 0..<1000 where shard.table.machine.deferred.needsStep {
             // A replica that restarts now has to lock the same keys.
             var written: [UInt64: UInt64] = [:]
             let records = shard.table.machine.deferred.takeChanges(since: &written).map { ($0.id, $0.bytes ?? []) }

@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func everyWriteOfAHashKeepsTheOrder() throws {
+    @Test func everyHashWriteKeepsFieldInsertionOrder() throws {
         for line in ["HINCRBY h z 1", "HSETEX h PX 5 FIELDS 2 y 1 x 1", "HSETNX h w 1", "HINCRBYFLOAT h v 1", "HSET h u 1 z 2"] {
             try run(line)
         }
@@ -131,7 +131,7 @@ import Testing
         #expect(try read("HKEYS h") == (takesOrder ? names : byHash(names)))
     }
 
-    @Test(arguments: [3, 200]) func partAnswerCarriesTheOrderOutsideTheRowForOldReleases(count: Int) throws {
+    @Test(arguments: [3, 200]) func crossShardReadSendsElementOrderSeparatelyForOldReleases(count: Int) throws {
         try set((0..<count).map { "f\($0)" })
         var part = PartRead()
         (part.keys, part.wantsRows) = ([bytes("h")], true)
@@ -169,7 +169,7 @@ import Testing
         #expect(try read("HKEYS h").sorted() == names.sorted())
     }
 
-    @Test(arguments: ["1 2 3 \"", "1 2 3 \"0", "1 2 3 4\"\"", "1 2 \"\"", "1 2 3 x\""]) func aMalformedRowIsRefused(text: String) {
+    @Test(arguments: ["1 2 3 \"", "1 2 3 \"0", "1 2 3 4\"\"", "1 2 \"\"", "1 2 3 x\""]) func malformedCollectionIsRefused(text: String) {
         #expect(Collection(kind: .hash, bytes: bytes(text)) == nil)
     }
 

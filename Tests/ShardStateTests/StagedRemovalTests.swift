@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(arguments: ["ZPOPMIN z", "ZPOPMAX z", "ZREMRANGEBYRANK z 0 0"])
-    func laterPopsReadNoMoreThanEarlierOnes(_ pop: String) throws {
+    func readCostOfPopsDoesNotGrowWithEarlierPops(_ pop: String) throws {
         let counting = CountingRows(try queue(of: 1_200))
         var staged = StagedRows(over: counting)
         for _ in 0..<400 { try run(pop, on: &staged) }
@@ -38,7 +38,7 @@ import Testing
         #expect(counting.readCount < earlier * 3 / 2)
     }
 
-    @Test func membersThatArePutBackArePoppedAgain() throws {
+    @Test func readdedMembersCanBePoppedAgain() throws {
         var plain = try queue(of: 300)
         var staged = StagedRows(over: plain)
         for round in 0..<100 {

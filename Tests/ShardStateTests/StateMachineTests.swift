@@ -68,7 +68,7 @@ import Testing
         #expect(try shard.table.answer(.count) == .integer(1))
     }
 
-    @Test func deleteIfEqualDeletesOnlyWhatIsExpected() throws {
+    @Test func deleteIfEqualDeletesOnlyOnMatchingValue() throws {
         var shard = try Shard()
         try shard.run(.set("a", "1"))
         #expect(try shard.run(.write(DeleteIfEqual(key: bytes("a"), expected: bytes("2")))) == .integer(0))

@@ -5,13 +5,13 @@ protocol StringRows: Rows {}
 
 extension StringRows {
     var others: OtherDatabaseKeyCounts { OtherDatabaseKeyCounts() }
-    mutating func forgetTime() {}
+    mutating func clearTime() {}
     mutating func hide(_ flushed: FlushedRows) {}
-    mutating func reserveCollection() -> UInt64 { nextCollection }
+    mutating func reserveCollectionID() -> UInt64 { nextCollectionID }
     func collection(of key: [UInt8]) -> Collection? { nil }
     func element(at place: [UInt8], of collection: UInt64) -> [UInt8]? { nil }
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element] { [] }
-    var nextCollection: UInt64 { largestID + 1 }
+    var nextCollectionID: UInt64 { largestID + 1 }
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) {}
     mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {}
     mutating func removeElement(at place: [UInt8], of collection: UInt64) {}

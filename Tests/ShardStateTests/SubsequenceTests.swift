@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func valuesTooLongToBeComparedAreRefused() throws {
+    @Test func lcsRefusesOversizedValues() throws {
         let long = [UInt8](repeating: 1, count: 11_585)
         #expect(try answer(table(long, long), .length) == .failed(.comparisonTooLarge))
         let shorter = Array(long.dropLast())

@@ -54,7 +54,7 @@ extension SplitMix64 {
                 SetString(
                     key: key(), value: value(), condition: condition(), returnsPrevious: Bool.random(using: &self), timeToLive: timeToLive()
                 ))
-        case 15: .write(Expire(key: key(), timeToLive(), condition: Bool.random(using: &self) ? .ifLater : .ifAnyAndEarlier))
+        case 15: .write(Expire(key: key(), timeToLive(), condition: Bool.random(using: &self) ? .ifLater : .ifHasTTLAndEarlier))
         case 16: .getAndExpire(key: key(), timeToLive())
         case 17: .write(Flush())
         case 18:

@@ -42,7 +42,7 @@ import Testing
         #expect(row.id == 2 && row.createdSlot == 3)
     }
 
-    @Test func nothingHappensIfAWatchedKeyHasChanged() throws {
+    @Test func transactionAbortsIfWatchedKeyChanged() throws {
         var shard = try Shard()
         try shard.run(.set("a", "1"))
         let before = WatchedKey(key: bytes("a"), modifiedSlot: try slot(of: "a", in: shard))
@@ -55,7 +55,7 @@ import Testing
         #expect(try shard.value("a") == "2")
     }
 
-    @Test func anAnswerThatIsTooLargeLeavesNoWrites() throws {
+    @Test func transactionWithOversizedReplyWritesNothing() throws {
         var shard = try Shard()
         try shard.run(.write(SetString(key: bytes("a"), value: [UInt8](repeating: 0, count: 5 << 20))))
         let get = Command.query(.get(key: bytes("a")))

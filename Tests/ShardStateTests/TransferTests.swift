@@ -55,7 +55,7 @@ import Testing
         let last = TransferredRow.string(key: bytes("m1"), value: bytes("changed"), expiresAt: nil)
         #expect(try target.run(.transfer(.put(attempt: attempt, [last]))) == .done)
 
-        #expect(try target.run(.transfer(.open(attempt: attempt, time: 50, slotsBefore: 1_000))) == .done)
+        #expect(try target.run(.transfer(.open(attempt: attempt, time: 50, sourceSlotCount: 1_000))) == .done)
         #expect(try target.value("m1") == "changed")
         #expect(try target.value("m2") == "value of m2")
         #expect(try target.run(.set("a", "not of this shard")) == .failed(.keysElsewhere))
@@ -73,7 +73,7 @@ import Testing
         #expect(source.table.rows.count == 3)
     }
 
-    @Test mutating func aShardThatAwaitsItsKeysNeitherServesNorGivesAny() throws {
+    @Test mutating func shardAwaitingKeysRefusesWritesAndOutgoingTransfers() throws {
         try target.run(.transfer(.claim(Self.moved, isAwaited: true)))
         #expect(try target.run(.set("m1", "too early")) == .failed(.keysElsewhere))
         #expect(try target.run(.transfer(.begin(receiver: 8, KeyBounds(lower: bytes("t"), upper: nil)))) == .failed(.keysElsewhere))
@@ -99,7 +99,7 @@ import Testing
     }
 
     /// A new leader starts a new attempt. What the previous leader sent, and still sends, must not count.
-    @Test mutating func anEarlierAttemptCantOpenTheShard() throws {
+    @Test mutating func stepsOfSupersededTransferAttemptAreRefused() throws {
         let first = try begin()
         try target.run(.transfer(.prepare(attempt: first, Self.moved)))
         _ = try copy("m1", "m2", attempt: first)
@@ -107,9 +107,9 @@ import Testing
         let second = try begin()
         #expect(try target.run(.transfer(.prepare(attempt: second, Self.moved))) == .integer(0))
         #expect(target.table.rows.count == 0)
-        #expect(try source.run(.transfer(.takeBack(receiver: Self.receiver, attempt: second))) == .done)
+        #expect(try source.run(.transfer(.resumeServing(receiver: Self.receiver, attempt: second))) == .done)
         #expect(try source.value("m1") == "value of m1", "the keys are served again")
-        #expect(try target.run(.transfer(.open(attempt: first, time: 0, slotsBefore: 0))) == .failed(.transferOutdated))
+        #expect(try target.run(.transfer(.open(attempt: first, time: 0, sourceSlotCount: 0))) == .failed(.transferOutdated))
         #expect(try copy("m1", attempt: first) == .failed(.transferOutdated))
         #expect(try handOver(attempt: first) == .failed(.transferOutdated))
         #expect(try target.run(.transfer(.prepare(attempt: first, Self.moved))) == .failed(.transferOutdated))
@@ -121,7 +121,7 @@ import Testing
         try target.run(.transfer(.prepare(attempt: first, Self.moved)))
         _ = try copy("m1", "m2", attempt: first)
         _ = try handOver(attempt: first)
-        try target.run(.transfer(.open(attempt: first, time: 0, slotsBefore: 0)))
+        try target.run(.transfer(.open(attempt: first, time: 0, sourceSlotCount: 0)))
         try target.run(.set("m1", "new"))
         let second = try begin()
         #expect(try target.run(.transfer(.prepare(attempt: second, Self.moved))) == .integer(1))
@@ -135,14 +135,14 @@ import Testing
     }
 
     /// The shards number their slots independently, so both may have written the key at the same slot number.
-    @Test mutating func aWatchedKeyThatMovesWithoutItsSlotCountsAsChanged() throws {
+    @Test mutating func keyMovedWithoutItsWatchVersionCountsAsChanged() throws {
         let key = bytes("m1")
         guard case .integers(let slots) = try source.table.answer(.modifiedSlots(keys: [key])) else { return }
         let attempt = try begin()
         try target.run(.transfer(.prepare(attempt: attempt, Self.moved)))
         _ = try copy("m1", "m2", attempt: attempt)
         guard case .integers(let numbers) = try handOver(attempt: attempt) else { return }
-        try target.run(.transfer(.open(attempt: attempt, time: 0, slotsBefore: UInt64(numbers[1] ?? 0))))
+        try target.run(.transfer(.open(attempt: attempt, time: 0, sourceSlotCount: UInt64(numbers[1] ?? 0))))
         guard case .integers(let newSlots) = try target.table.answer(.modifiedSlots(keys: [key])) else { return }
         #expect((newSlots[0] ?? 0) > (slots[0] ?? 0))
         let watched = WatchedKey(key: key, modifiedSlot: UInt64(newSlots[0] ?? 0))
@@ -178,7 +178,7 @@ import Testing
         try target.run(.transfer(.put(attempt: attempt, [.string(key: bytes("m600"), value: [], expiresAt: 99_999_999_999_999)])))
         #expect(try source.table.answer(.count) == .integer(601))
         _ = try handOver(attempt: attempt)
-        let open = Mutation.transfer(.open(attempt: attempt, time: 0, slotsBefore: 0, recordsSizes: true))
+        let open = Mutation.transfer(.open(attempt: attempt, time: 0, sourceSlotCount: 0, recordsSizes: true))
         try target.run(open)
         #expect(try source.table.answer(.count) == .failed(.keysElsewhere))
         try target.run(.set("m601", "does not count as moved, even if the entry is repeated"))
@@ -230,7 +230,7 @@ import Testing
         #expect(try target.table.answer(.scan(after: 0, count: 9, pattern: nil)) == .page(next: 0, keys: []))
         _ = try handOver(attempt: attempt)
         #expect(try source.table.answer(.scan(after: 0, count: 9, pattern: nil)) == .page(next: 0, keys: ["a", "m1", "m2"].map(bytes)))
-        try target.run(.transfer(.open(attempt: attempt, time: 0, slotsBefore: 0)))
+        try target.run(.transfer(.open(attempt: attempt, time: 0, sourceSlotCount: 0)))
         #expect(try target.table.answer(.scan(after: 0, count: 9, pattern: nil)) == .page(next: 0, keys: ["m1", "m2"].map(bytes)))
         try source.run(.transfer(.remove(receiver: Self.receiver, after: 0)))
         #expect(try source.table.answer(.randomKey(seed: 3)) == .value("a"))

@@ -142,7 +142,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late == [.integer(0)])
     }
 
-    @Test func aKeyThatMayExpireIsLockedForReadersToo() throws {
+    @Test func preparedReadOfKeyWithTTLBlocksOtherReaders() throws {
         var shard = try Participant()
         try shard.send("SET brief 1 PX 100")
         try shard.send("SET lasting 1")
@@ -151,7 +151,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(try shard.send("GET lasting") == value("1"))
     }
 
-    @Test func anOverdueDecisionRefusesOnlyItsKeys() throws {
+    @Test func overdueTransactionFailsOnlyWritesToItsLockedKeys() throws {
         var shard = try Participant()
         try shard.prepare(1, "SET k 1")
         try shard.send("MSET k 2 j 2")
@@ -212,7 +212,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late == [.transaction([.integer(6)])])
     }
 
-    @Test func keyCreatedAndDeletedSinceAReadHasNoStamp() throws {
+    @Test func keyCreatedAndDeletedSinceEarlierReadHasUnknownVersion() throws {
         var (shard, read) = (try Participant(), PartRead())
         read.keys = [Array("k".utf8)]
         read.since = PartAnswer(try shard.table.answer(.part(read)), to: read)?.moment

@@ -9,7 +9,7 @@ import Testing
         (33, "7b5f0ae208dea090"), (128, "c184264a97d4e409"), (129, "5330843bce71dc0d"), (240, "5b6a4c5598f0ab73"),
         (241, "c0298e8589878ca0"), (1024, "3e0714449406185"), (1025, "b17a98ee2b83dff4"), (5000, "c45e0540bd50d675"),
     ])
-    func hashesEachLength(count: Int, hash: String) {
+    func hashesMatchReferenceAtEachLengthBoundary(count: Int, hash: String) {
         #expect(String(XXH3.of((0..<count).map { UInt8(($0 + 1) * 7 % 251) }), radix: 16) == hash)
     }
 }

@@ -29,13 +29,13 @@ import Testing
 
     @Test func errorForAnUnownedKeyListsTheShards() throws {
         let cluster = try cluster([("shard2", "b*"), ("shard1", "a*")])
-        #expect(cluster.textForUnowned(Array("foo".utf8)) == "no shard owns 'foo': shard1 a*, shard2 b*")
-        #expect(cluster.textForUnowned([0x0D, 0x0A, 0x61, 0xFF]) == #"no shard owns '\x0d\x0aa\xff': shard1 a*, shard2 b*"#)
+        #expect(cluster.unownedKeyMessage(Array("foo".utf8)) == "no shard owns 'foo': shard1 a*, shard2 b*")
+        #expect(cluster.unownedKeyMessage([0x0D, 0x0A, 0x61, 0xFF]) == #"no shard owns '\x0d\x0aa\xff': shard1 a*, shard2 b*"#)
     }
 
     @Test func errorForAnUnownedKeyHasABoundedLength() throws {
         let many = (0..<200).map { (name: "s\($0)", keys: "k\($0 + 1000)*") }
-        let text = try cluster(many).textForUnowned([UInt8](repeating: 0, count: 4096))
+        let text = try cluster(many).unownedKeyMessage([UInt8](repeating: 0, count: 4096))
         #expect(text.utf8.count < 700)
         #expect(text.hasSuffix(", and 184 more"))
     }
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// Nodes with the cluster file from before a split, and from after it, have to understand each other.
-    @Test func aSplitLeavesTheOriginalRangesAsTheyWere() throws {
+    @Test func preSplitKeyRangesCanBeDerivedAfterSplits() throws {
         let before = try original([("one", "a*", nil), ("two", "b*", nil)])
         #expect(before == ["one a*", "two b*"])
         #expect(try original([("one", "a..am", nil), ("half", "am..b", "one"), ("two", "b*", nil)]) == before)

@@ -10,7 +10,7 @@ import Testing
         ("m..", ["m", "zzz", "\u{10FFFF}"], ["", "l", "lzz"]),
         ("*", ["", "a", "\u{10FFFF}"], []),
     ])
-    func aRangeHoldsItsKeys(text: String, inside: [String], outside: [String]) throws {
+    func parsedRangeContainsOnlyKeysWithinItsBounds(text: String, inside: [String], outside: [String]) throws {
         let range = try KeyRange(text: text)
         for key in inside { #expect(range.contains(Array(key.utf8)), "\(text) holds '\(key)'") }
         for key in outside { #expect(!range.contains(Array(key.utf8)), "\(text) does not hold '\(key)'") }

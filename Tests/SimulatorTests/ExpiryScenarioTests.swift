@@ -7,7 +7,7 @@ import Testing
         expectKept(options)
     }
 
-    @Test func expiryKeepsUpOverALongDistance() { play(.expiryLoad, seed: 1, .wan, shardCount: 1) }
+    @Test func keyExpiryKeepsUpWithLoadOverWAN() { play(.expiryLoad, seed: 1, .wan, shardCount: 1) }
 
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func aClockResetKeepsAllTTLs(seed: UInt64) {
         play(.clockReset, seed: seed, seed == 1 ? .lan : .wan, shardCount: 2)

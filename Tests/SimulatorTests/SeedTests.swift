@@ -23,7 +23,7 @@ struct SeedTests {
         #expect(simulate(options).digest == first.digest, "one seed is one run")
     }
 
-    @Test func aStaleMapCostsOnlyRetries() {
+    @Test func invariantsHoldWhenShardMapIsStale() {
         let statistics = expectKept(SimulationOptions(seed: 10_048, profile: .lan, shardCount: 2)).statistics
         #expect(statistics.faults["refused for a stale map", default: 0] > 0)
     }
@@ -76,7 +76,7 @@ struct SeedTests {
         #expect(statistics.starts > 3 && statistics.leaderships > 1 && statistics.faults.count > 3)
     }
 
-    @Test func aWitnessSkipsSlotsAndKeepsThoseThatAFullReplicaNeeds() {
+    @Test func witnessSkipsOnlySlotsThatNoFullReplicaNeeds() {
         let options = SimulationOptions(seed: 1, profile: .lan, scenario: .witness)
         #expect(expectKept(options).statistics.faults["witness skips slots", default: 0] > 0)
     }

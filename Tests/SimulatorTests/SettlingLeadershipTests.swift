@@ -8,7 +8,7 @@ import Testing
 
     /// The seed selects how severe the handicap is.
     @Test(arguments: [(.farLeader, 1), (.thinLink, 1), (.slowProcessors, 3)] as [(Scenario, UInt64)])
-    func leadershipSettles(scenario: Scenario, seed: UInt64) {
+    func leadershipStabilizesDespiteSlowLinksOrCPUs(scenario: Scenario, seed: UInt64) {
         let statistics = expectKept(SimulationOptions(seed: seed, profile: .lan, scenario: scenario)).statistics
         #expect(statistics.leaderships >= 3, "the pause has cost an election, and leadership has returned")
     }

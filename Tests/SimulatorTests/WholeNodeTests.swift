@@ -9,7 +9,7 @@ private func wholeNodes(seed: UInt64, profile: Profile) -> SimulationOptions {
 
 @Suite("Whole nodes with gateways and scripts")
 struct WholeNodeTests {
-    @Test func aShardThatCameFromASplitIsSplitAgain() {
+    @Test func chainedShardSplitsLoseNoKeys() {
         let options = wholeNodes(seed: 9, profile: .wan)
         let result = expectKept(options)
         #expect(result.statistics.faults["keys moved again", default: 0] > 0)
@@ -70,7 +70,7 @@ struct WholeNodeTests {
         #expect(expectKept(options).statistics.commandsAcknowledged > 100)
     }
 
-    @Test func aScriptAcrossShardsSeesAPipelineInItsOrder() {
+    @Test func crossShardScriptSeesPipelinedWritesInOrder() {
         var options = wholeNodes(seed: 400_000, profile: .lan)
         options.nodeCount = 3
         options.shardCount = 2

@@ -162,7 +162,7 @@ import Testing
         #expect(try StoredTable(path: table.replicas.tablePath()).refusedCommands()[Slot(table.slot)] == .commands([1, 3]))
     }
 
-    @Test func refusalsAreKeptFor131072Slots() throws {
+    @Test func recordsOfRefusedWritesAreKeptFor131072Slots() throws {
         let replicas = Replicas()
         let refused = { (slot: UInt64) in entry(slot, .request("SET absent 1 XX"), answeredBelow: slot) }
         let replica = try replicas.open()
@@ -175,7 +175,7 @@ import Testing
         #expect(try StoredTable(path: replicas.tablePath()).refusedCommands().refusalsUnknownUpTo == Slot(2))
     }
 
-    @Test func replayedSettlementReportsTheWritesItCancels() throws {
+    @Test func backupReplayReportsCancelledDeferredWrites() throws {
         let table = try DrivenTable()
         let part = Transaction(conditions: [], commands: [.mutation(.request("SET locked 1"))])
         let id = TransactionID(number: 1, coordinator: 7)
@@ -192,7 +192,7 @@ import Testing
         #expect(refusals[Slot(table.slot)] == .commands([1, 2]))
     }
 
-    @Test func aBatchCountsEachSharedCommand() throws {
+    @Test func batchLimitCountsEachCommandOfSharedLogEntry() throws {
         var replicas = Replicas()
         replicas.limits.entriesPerBatchMax = 50
         let replica = try replicas.open()
@@ -201,14 +201,14 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func releaseOfFreeMemoryWaitsForALullOfLimitedLength(
+    @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func freeMemoryIsReleasedWhenIdleOrAfterTenMinutes(
         busySeconds: Int, waitedSeconds: Int
     ) {
         var lull: IdleWait? = IdleWait(cpuTime: .zero)
         var seconds = 0
-        while let waiting = lull {
+        while let remainingWait = lull {
             seconds += 1
-            lull = waiting.waiting(afterSecondWith: .milliseconds(500 * min(seconds, busySeconds) + 30 * seconds))
+            lull = remainingWait.remainingWait(afterSecondWith: .milliseconds(500 * min(seconds, busySeconds) + 30 * seconds))
         }
         #expect(seconds == waitedSeconds)
     }

@@ -39,7 +39,7 @@ import Testing
         #expect(table.recorder.seen.expiries.last?.nextKeyExpiryTime == table.time + 500)
     }
 
-    @Test func aScriptFromBeforeTheResetRunsAgain() throws {
+    @Test func scriptEffectsFromBeforeClockResetAreRefused() throws {
         let table = try DrivenTable()
         table.apply(.resetClock(wallTime: 100_000))
         for _ in 0..<2 { table.step() }
@@ -48,7 +48,7 @@ import Testing
         #expect(table.apply(.transaction(effects.with(preconditions: Preconditions(time: 100_000)))) == .value([]))
     }
 
-    @Test func aResetNeedsAgreedClocksAndNoMovingKeys() throws {
+    @Test func resetIsRefusedIfClocksDisagreeOrKeysAreMoving() throws {
         let table = try DrivenTable()
         #expect(table.apply(.resetClock(wallTime: 0)) == .failed(.clocksDisagree))
         table.apply(.transfer(.begin(receiver: 1, .all)))

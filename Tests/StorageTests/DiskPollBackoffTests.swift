@@ -9,7 +9,7 @@ import Testing
     }
 
     /// The table looks at its other loads only after progress. Without it they would wait until the polls run out.
-    @Test func eachArrivedPageIsProgress() {
+    @Test func pollReportsProgressUnlessSamePageIsStillPending() {
         #expect(progress([4096, 4096, nil, nil, nil, 4096, 8192]) == [true, false, true, true, true, true, true])
     }
 

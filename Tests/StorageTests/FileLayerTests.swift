@@ -64,7 +64,7 @@ import Testing
     }
 
     /// SQLite writes over its own frames, and then corrects all their checksums. A copy without the log's index has to verify those.
-    @Test(arguments: [1, 8, 14, 15, 16, 100]) func aCommitIsInTheFileWithoutASync(rows: Int) throws {
+    @Test(arguments: [1, 8, 14, 15, 16, 100]) func unsyncedCommitIsRecoverableFromCopiedWAL(rows: Int) throws {
         let (path, copy) = (directory.path + "/live.sqlite", directory.path + "/copy.sqlite")
         let connection = try spilling(path)
         try connection.execute("BEGIN; \(insertion(of: rows)); UPDATE rows SET bytes = zeroblob(3000); COMMIT")
@@ -90,13 +90,13 @@ import Testing
 
     @Test func writePausesFollowSyncTimeAndAreBounded() {
         let start = ContinuousClock.now
-        var pace = WritePace(at: start)
-        #expect(pace.rest(after: .milliseconds(1), at: start) == .milliseconds(3))
-        #expect(pace.rest(after: .milliseconds(200), at: start) == WritePace.restMax)
+        var pace = WritePacer(at: start)
+        #expect(pace.sleepDuration(after: .milliseconds(1), at: start) == .milliseconds(3))
+        #expect(pace.sleepDuration(after: .milliseconds(200), at: start) == WritePacer.sleepMax)
         // On a slow disk, the writer uses up its pause budget for this window, and continues without pauses.
-        let rests = (0..<100).map { _ in pace.rest(after: .seconds(1), at: start + .seconds(4)) }
-        #expect(rests.reduce(.milliseconds(13), +) == WritePace.restPerWindow)
+        let rests = (0..<100).map { _ in pace.sleepDuration(after: .seconds(1), at: start + .seconds(4)) }
+        #expect(rests.reduce(.milliseconds(13), +) == WritePacer.sleepPerWindowMax)
         #expect(rests.last == .zero)
-        #expect(pace.rest(after: .seconds(1), at: start + WritePace.window) == WritePace.restMax)
+        #expect(pace.sleepDuration(after: .seconds(1), at: start + WritePacer.window) == WritePacer.sleepMax)
     }
 }

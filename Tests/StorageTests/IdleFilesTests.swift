@@ -88,7 +88,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "4")
     }
 
-    @Test(arguments: [true, false]) func anOlderCopyOfAClosedTableIsNotUsed(isRead: Bool) throws {
+    @Test(arguments: [true, false]) func idleTableFileReplacedByOlderCopyIsReportedAsDamage(isRead: Bool) throws {
         let older = try replicas.crashed()
         for entry in [set(4, "key4", "value4"), set(5, "key5", "value5")] { try write([entry]) }
         try run("/bin/cp", [older.tablePath(), replicas.tablePath()])

@@ -75,7 +75,7 @@ import Testing
         #expect(isReadAtOnce(key, "newer", from: table))
     }
 
-    @Test func theCacheKeepsNoNamesOfExpiredKeys() throws {
+    @Test func cacheKeepsTombstonesOfDeletedButNotExpiredKeys() throws {
         let table = try open(requests: ["SET brief 1 PX 1"])
         table.apply([entry(102, .removeExpired(keys: [bytes("brief")], skipsUsed: true)), entry(103, .request("DEL key2"))])
         // The last batch stays in memory in any case.
@@ -194,7 +194,7 @@ import Testing
         }
     }
 
-    @Test func borrowedStringHasItsLatestValue() throws {
+    @Test func zeroCopyStringReadReturnsLatestValue() throws {
         let table = try open(requests: ["SET short 1 PXAT 5000", "HSET hash a 1"])
         func lent(_ key: String, at time: UInt64 = 0) -> [UInt8]?? {
             var found: [UInt8]??
@@ -315,7 +315,7 @@ import Testing
     }
 
     /// Whether the kernel evicts the pages depends on the file system. The answers don't.
-    @Test func rowsAreFoundInAFileThatTheKernelHasEvicted() throws {
+    @Test func readsSucceedAfterPageCacheEviction() throws {
         let value = String(repeating: "x", count: 2000)
         let table = try open(requests: (101...600).map { "SET key\($0) \(value)" }) { $0.pagesPerEventLoopReadMax = 16 }
         let file = try #require(FileHandle(forReadingAtPath: replicas.tablePath()))
@@ -328,7 +328,7 @@ import Testing
         }
     }
 
-    @Test func aFullCacheKeepsTheKeyThatIsUsed() throws {
+    @Test func fullCacheDoesNotEvictHotKey() throws {
         let table = try open { $0.rowCacheBytesMax = 1450 }
         #expect(!isReadAtOnce("key2", "value2", from: table))
         for number in 3...100 {

@@ -30,26 +30,26 @@ import Testing
 
     private static let jobs: Outcome = .page(next: 0, keys: ["job:3", "job:4", "job:1"].map(bytes))
 
-    @Test func onePageFindsAPrefixInTheFileAndInMemory() throws {
+    @Test func prefixScanTakesOnePageBeforeAndAfterRestart() throws {
         let scan: Query = .scan(after: 0, count: 6, pattern: bytes("job:*"))
         #expect(table.read(scan) == Self.jobs)
         try table.restart()
         #expect(table.read(scan) == Self.jobs)
     }
 
-    @Test func deletedRowsOfTheFileDoNotCountTowardsAPrefix() throws {
+    @Test func deletedKeysDoNotCountTowardPrefixScanLimit() throws {
         table.write(
             "DEL 49 " + (490..<500).map { "\($0)" }.joined(separator: " ") + " " + (4900..<4999).map { "\($0)" }.joined(separator: " "))
         #expect(table.read(.scan(after: 0, count: 1, pattern: bytes("49*"))) == .page(next: 0, keys: [bytes("4999")]))
         #expect(table.read(.scan(after: 0, count: 1, pattern: bytes("48*"))) == .page(next: 1, keys: []), "too many for one page")
     }
 
-    @Test func aPrefixMayHaveMoreKeysThanOneQueryOfTheFileReads() throws {
+    @Test func prefixScanReturnsAllKeysAcrossSeveralIndexQueries() throws {
         let keys: [Bytes] = (0..<Self.bystanderCount).map { "\($0)" }.filter { $0.hasPrefix("1") }.map(bytes)
         #expect(table.read(.scan(after: 0, count: KeysWithPrefix.countMax, pattern: bytes("1*"))) == .page(next: 0, keys: keys))
     }
 
-    @Test func onePageListsASmallDatabase() throws {
+    @Test func scanOfSmallDatabaseTakesOnePage() throws {
         let scan: Query = .scan(after: 0, count: 10, pattern: nil, in: small)
         #expect(table.read(scan) == Self.jobs)
         try table.restart()
@@ -61,7 +61,7 @@ import Testing
         #expect(drawn == Set(["job:1", "job:3", "job:4"].map { .value(bytes($0)) }))
     }
 
-    @Test(arguments: [EntryRules.fifth, .seventh]) func aSmallFlushNeedsNoStepsFromLevelSevenOn(rules: EntryRules) {
+    @Test(arguments: [EntryRules.fifth, .seventh]) func flushOfSmallDatabaseIsImmediateFromLevelSeven(rules: EntryRules) {
         table.rules = rules
         table.workMax = 100
         #expect((table.write("FLUSHDB", in: small) == .done) == (rules == .seventh))

@@ -19,7 +19,7 @@ import Testing
         #expect(map.values.count == 5000)
     }
 
-    @Test func theOtherKeysAreFoundAfterEachRemoval() throws {
+    @Test func removalKeepsAllOtherKeysFindable() throws {
         func hash(_ number: Int) -> UInt32 { UInt32(truncatingIfNeeded: number * number * 7 % 600) }
         var index = KeyIndex<Int>()
         var left = Array(0..<256)

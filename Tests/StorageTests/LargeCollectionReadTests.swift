@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func viewAndTableThreadGiveTheSameAnswers() throws {
+    @Test func readsOnAndOffTableThreadGiveSameAnswers() throws {
         let table = try DrivenTable()
         table.write(
             "HSET hash long \(String(repeating: "x", count: 3000)) " + (1...1200).map { "field\($0) value\($0)" }.joined(separator: " "))
@@ -41,8 +41,7 @@ import Testing
     }
 
     /// All elements are damaged, so any attempt to read one would fail the table.
-    @Test(arguments: ["HGETALL hash", "ZRANGE ranks 0 -1"]) func aReadThatIsKnownToBeLongReadsNothingOnTheTablesThread(read: String) throws
-    {
+    @Test(arguments: ["HGETALL hash", "ZRANGE ranks 0 -1"]) func wholeReadOfLargeCollectionSkipsTableThread(read: String) throws {
         let table = try DrivenTable()
         for first in stride(from: 0, to: 17_000, by: 1000) {
             let numbers = first..<first + 1000

@@ -8,7 +8,7 @@ import Testing
 @Suite struct LedgerTests {
     let replicas = Replicas()
 
-    @Test func aRestartKeepsEverything() throws {
+    @Test func promiseMembershipAndEntriesSurviveRestart() throws {
         let recorder = Recorder()
         let first = try replicas.open(recorder)
         #expect(
@@ -48,7 +48,7 @@ import Testing
         #expect(second.backgroundReplayLastSlot == Slot(3))
     }
 
-    @Test func aLaterEntryReplacesAnEarlierOne() throws {
+    @Test func laterEntryForSameSlotReplacesEarlierOne() throws {
         let first = try replicas.open()
         first.ledger.commit(LedgerWrite(number: 1, entries: [opening, set(2, "a", "old"), set(2, "a", "newer", round: 2)]))
         first.ledger.commit(LedgerWrite(number: 2, entries: [set(2, "a", "newest", round: 3)]))
@@ -98,7 +98,7 @@ import Testing
     }
 
     @Test(arguments: ["slot = 40", "stamp = stamp + 1", "kind = 0, payload = x''", "payload = payload || x'00'", "ballot_node = 2"])
-    func everyColumnOfARowIsChecked(change: String) throws {
+    func corruptionOfAnyLogColumnPreventsOpening(change: String) throws {
         let replica = try replicas.open()
         replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 3)))
         replica.close()

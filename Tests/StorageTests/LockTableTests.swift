@@ -2,7 +2,7 @@ import DecreeStorage
 import Testing
 
 @Suite struct LockTableTests {
-    @Test func onlyHoldersOfTheFilesLocksAreNamed() {
+    @Test func procLocksParserReturnsOnlyHoldersOfTheFilesLocks() {
         let table = """
             1: POSIX  ADVISORY  READ 4711 08:01:131090 124 124
             2: POSIX  ADVISORY  WRITE 4712 08:01:131090 120 120

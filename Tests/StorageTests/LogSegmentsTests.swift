@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    @Test func stampCorrectionsAdjustWriteTimesOfFutureStamps() throws {
+    @Test func clockCorrectionsAdjustWriteTimesOfFutureDatedEntries() throws {
         let directory = TemporaryDirectory()
         let (written, all) = (log(directory.path, through: 0), entries(1...1, stamp: 5_000) + entries(2...4, stamp: 90_000))
         try written.append(all)

@@ -41,7 +41,7 @@ import Testing
         #expect(all.prefix(lines.count) == all.suffix(lines.count))
     }
 
-    @Test func everyWriteIsShown() throws {
+    @Test func logViewsShowEveryKindOfWrite() throws {
         let (a, b, c) = (bytes("a"), bytes("b"), bytes("c"))
         let pairs = [
             SetStrings.Pair(key: a, value: bytes("1")), SetStrings.Pair(key: b, value: []), SetStrings.Pair(key: c, value: bytes("3")),

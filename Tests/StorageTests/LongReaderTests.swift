@@ -88,7 +88,7 @@ import Testing
         #expect(recorder.seen.failures.isEmpty)
     }
 
-    @Test func aTableTellsItsReplicaThatItWaitsForAReader() throws {
+    @Test func tableReportsWaitingForLongReader() throws {
         let replica = try replicas.open(recorder)
         let reader = try Connection(path: replicas.tablePath(), access: .readOnly, busyTimeout: 0)
         try reader.execute("BEGIN; SELECT count(*) FROM key_values")

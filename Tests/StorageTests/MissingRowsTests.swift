@@ -26,7 +26,7 @@ import Testing
         #expect(table.recorder.seen.failures == [])
     }
 
-    @Test func aKeyThatTheIndexLacksIsDamage() throws {
+    @Test func keyMissingFromIndexIsReportedAsDamage() throws {
         try table.restart { path in
             var bytes = try Data(contentsOf: URL(fileURLWithPath: path))
             // The first byte of a leaf of an index is 10.
@@ -40,7 +40,7 @@ import Testing
         #expect(try failure.contains("is damaged: the index of keys lacks"))
     }
 
-    @Test func aLostElementIsDamage() throws {
+    @Test func missingCollectionElementIsReportedAsDamage() throws {
         try table.restart { path in
             _ = try shell(path, "DELETE FROM element_rows WHERE place = (SELECT max(place) FROM elements)")
             try blessPages(of: path)

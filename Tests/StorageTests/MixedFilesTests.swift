@@ -62,7 +62,7 @@ import Testing
         #expect(try start(files, saying: "its -wal is cut short") == nil)
     }
 
-    @Test func anOlderWALWithItsMarkIsRefused() throws {
+    @Test func olderWALWithMatchingEndMarkIsRefused() throws {
         let files = newest(replacing: [AgedReplica.wal, AgedReplica.link, AgedReplica.mark], from: 1)
         #expect(try start(files) == nil)
     }
@@ -75,7 +75,7 @@ import Testing
         #expect(try start(newest(replacing: [AgedReplica.mark])) == past.newest.lastSlot)
     }
 
-    @Test func aTableWithAnOlderWALAndItsSumsKeepsItsRows() throws {
+    @Test func tableWithOlderWALAndChecksumFileKeepsItsRows() throws {
         let files = newest(replacing: [AgedReplica.table + "-wal", AgedReplica.table + "-sums"], from: 2)
         #expect(try start(files) == past.newest.lastSlot)
     }
@@ -99,7 +99,7 @@ import Testing
     }
 
     /// When it exits, the shell copies the frames before the bad one into the file, and deletes the `-wal`.
-    @Test(arguments: [false, true]) func aShellThatMayWriteLosesNoCommit(isWALDamaged: Bool) throws {
+    @Test(arguments: [false, true]) func readWriteSQLiteShellOnLedgerLosesNoCommit(isWALDamaged: Bool) throws {
         var files = past.moments[1].files
         var wal = try #require(files[AgedReplica.wal])
         let frames = Array(stride(from: 32, to: wal.count, by: 4120))
@@ -113,7 +113,7 @@ import Testing
     }
 
     /// Without the newest end mark, a ledger's files may be indistinguishable from those of an earlier moment.
-    @Test func randomFileMixesLoseNoMarkedWriteOrAreRefusedUnchanged() throws {
+    @Test func randomFileMixesAreRefusedOrKeepWritesUpToEndMark() throws {
         var counts: [String: Int] = [:]
         for seed in TestSeeds.some(60) {
             var random = SplitMix64(seed: seed)

@@ -71,7 +71,7 @@ import Testing
         if kind == "shared" { try expect(oddKeys, in: "log_entries", value: "value", of: replicas.ledgerPath) }
     }
 
-    @Test func aRenameShowsBothNames() throws {
+    @Test func logViewShowsSourceAndDestinationOfRename() throws {
         try write(each(oddKeys) { .request("RENAME ? ?", [Self.value], [$0], in: $1) })
         let source = "CAST(x'\(hex(Self.value))' AS TEXT)"
         try expect(oddKeys, in: "(SELECT * FROM log_writes WHERE key <> \(source))", value: "value", of: replicas.ledgerPath)

@@ -110,7 +110,7 @@ import Testing
     }
 
     @Test(arguments: ["element_rows SET place = CAST(place AS TEXT)", "key_values SET value = CAST(value AS TEXT)"])
-    func aBlobThatHasBecomeTextIsDamage(change: String) throws {
+    func blobChangedToTextTriggersTableRebuild(change: String) throws {
         try write(sets("new") + [.request("HSET hash field value")])
         _ = try shell(table, "UPDATE \(change)")
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
@@ -235,14 +235,14 @@ import Testing
     // MARK: No damage
 
     @Test(arguments: ["SELECT count(*) FROM keys", "PRAGMA wal_checkpoint(TRUNCATE)", "PRAGMA journal_mode = DELETE"])
-    func aShellMayCheckpointAfterACrash(sql: String) throws {
+    func sqliteShellCheckpointAfterCrashLosesNothing(sql: String) throws {
         try write(sets("old"))
         let crashed = try crashAfter(sets("new"))
         _ = try shell(crashed.tablePath(), sql)
         #expect(try expectAll("new", in: crashed) == [])
     }
 
-    @Test(arguments: ["PASSIVE", "TRUNCATE"]) func aShellsCheckpointLeavesARunningReplicaAlone(mode: String) throws {
+    @Test(arguments: ["PASSIVE", "TRUNCATE"]) func sqliteShellCheckpointChangesNoFileOfRunningReplica(mode: String) throws {
         try write(sets("old"))
         let replica = try replicas.open(recorder)
         // This reader keeps the replica's own checkpoints from copying the batch.
@@ -275,12 +275,12 @@ import Testing
         apply(sets("new"), to: replica)
         for _ in 0..<20 { replicas.executor.runDelayed() }
         let path = isOfLedger ? replicas.ledgerPath : table
-        try StoredLogIndex.check(ofDatabase: path, isNodeRunning: true)
+        try WALIndexVerification.check(ofDatabase: path, isNodeRunning: true)
         // The index keeps only the slot of page 1, which the replica reads by itself.
         try editFile(path + "-shm") { $0.resetBytes(in: 16_384 + 2 * 400..<32_768) }
-        #expect(throws: StorageError.self) { try StoredLogIndex.check(ofDatabase: path, isNodeRunning: true) }
+        #expect(throws: StorageError.self) { try WALIndexVerification.check(ofDatabase: path, isNodeRunning: true) }
         for _ in 0..<2 { replicas.executor.runDelayed() }
-        try StoredLogIndex.check(ofDatabase: path, isNodeRunning: true)
+        try WALIndexVerification.check(ofDatabase: path, isNodeRunning: true)
         #expect(recorder.seen.damages.isEmpty)
         #expect(recorder.seen.failures.isEmpty)
         try reader.execute("COMMIT")
@@ -311,12 +311,12 @@ import Testing
         let reads = NonblockingReads()
         reads.begin(pageCount: 100)
         let error = #expect(throws: StorageError.self) { try connection.execute("SELECT count(*) FROM key_values") }
-        #expect(reads.end() == .needsWait)
+        #expect(reads.end() == .needsBlockingRead)
         #expect(error?.kind == .busy)
         #expect(checksums.mismatch == nil)
     }
 
-    @Test func aTornCommitNeedsNoCheckOfAllRows() throws {
+    @Test func tornCommitTriggersNoFullIntegrityCheck() throws {
         try write(sets("old"))
         let crashed = try crashAfter(sets("new"))
         try editFile(crashed.tablePath() + "-wal") { $0[5000] ^= 1 }
@@ -324,7 +324,7 @@ import Testing
     }
 
     @Test(arguments: ["VACUUM", "CREATE INDEX mine ON key_values (value)", "CREATE VIEW mine AS SELECT 1"])
-    func aChangeThatKeepsAllRowsKeepsTheTable(sql: String) throws {
+    func externalVacuumIndexOrViewCausesNoTableRebuild(sql: String) throws {
         try write(sets("new"))
         _ = try shell(table, sql)
         #expect(isKept(try expectAll("new", in: replicas)))
@@ -340,7 +340,7 @@ import Testing
         #expect(isKept(try expectAll("new", in: replicas)))
     }
 
-    @Test func anotherPageSizeIsRefusedWithAdviceThatWorks() throws {
+    @Test func changedPageSizeIsRefusedAndSuggestedFixWorks() throws {
         try write(sets("new"))
         _ = try shell(table, "PRAGMA journal_mode = DELETE; PRAGMA page_size = 8192; VACUUM")
         let error = try #require(throws: StorageError.self) { _ = try replicas.open() }
@@ -380,7 +380,7 @@ import Testing
         #expect(try expectAll("new", in: replicas) == [])
     }
 
-    @Test(arguments: [IntegrityCheckProgress.Step.structure, .keys, .elements, .sums]) func anInterruptedCheckKeepsTheTableAndBeginsAgain(
+    @Test(arguments: [IntegrityCheckProgress.Step.structure, .keys, .elements, .sums]) func interruptedIntegrityCheckIsRerunAtNextStart(
         step: IntegrityCheckProgress.Step
     ) throws {
         try writeAsFormerRelease()

@@ -52,7 +52,7 @@ import Testing
         if !reason.contains("slot ") { #expect(try sql("SELECT boot FROM identity") == before, "left as it was found") }
     }
 
-    @Test func newSegmentTakesTheLowestFreePosition() throws {
+    @Test func newLogSegmentReusesLowestFreePosition() throws {
         let replica = try filled(through: 17)
         #expect(try sql("SELECT number, position FROM log_segments") == "0|0\n1|1\n2|2\n3|3\n4|4")
         replica.ledger.compact(upTo: Slot(12), durableUpTo: Slot(17))
@@ -115,7 +115,7 @@ import Testing
         #expect(try sql("SELECT first_slot, last_slot FROM replica") == "14|21")
     }
 
-    @Test func segmentsWithoutRowsAreGaps() throws {
+    @Test func logReadsStopAtUnwrittenSlotsAndSegments() throws {
         let replica = try filled(through: 5)
         replica.ledger.commit(LedgerWrite(number: 2, entries: [13, 7, 30].map { set($0, "a", "b") }))
         #expect(try sql("SELECT number, position FROM log_segments") == "0|0\n1|1\n3|2\n7|3")
@@ -150,7 +150,7 @@ import Testing
         try expectRefusal(reason)
     }
 
-    @Test func cleanStopExcusesDamageOnlyBeyondTheLogsEnd() throws {
+    @Test func afterCleanStopOnlyDamageBeyondLogEndIsTolerated() throws {
         try reused().close()
         _ = try sql("UPDATE log_rows SET stamp = 0 WHERE slot = 3")
         try replicas.open().close()
@@ -210,7 +210,7 @@ import Testing
         #expect(read(replica, 291, 300) == Array(291...300))
     }
 
-    @Test func aSlowStepOfShrinkingEndsEarly() throws {
+    @Test func vacuumStepStopsAtItsTimeLimit() throws {
         let replica = try replicas.open(recorder)
         let entries = (1...300).map { set($0, "a", String(repeating: "x", count: 60_000)) }
         replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(300)))
@@ -252,7 +252,7 @@ import Testing
         #expect(read(replica, 161, 260) == Array(161...260))
     }
 
-    @Test func shortRowsOverLongOnesShareTheirPages() throws {
+    @Test func overwritingLongRowsWithShortOnesFreesPages() throws {
         let replicas = Replicas()
         let replica = try replicas.open(recorder)
         let long = String(repeating: "x", count: 3000)

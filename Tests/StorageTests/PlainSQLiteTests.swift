@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test(arguments: ["table.sqlite", "table-000001.sqlite", "table-000007.sqlite", "table-18446744073709551615.sqlite", "ledger.sqlite"])
-    func anEmptyFileDoesNotStopANewReplica(name: String) throws {
+    func newReplicaOpensDespiteEmptyDatabaseFile(name: String) throws {
         mkdir(replicas.path, 0o755)
         try "".write(toFile: "\(replicas.path)/\(name)", atomically: false, encoding: .utf8)
         try open(applying: log(through: 4)).close()
@@ -78,7 +78,7 @@ import Testing
     }
 
     /// Python's `sqlite3` begins a transaction before each write, and leaves it open after an error.
-    @Test(arguments: [false, true]) func aRefusedWriteEndsItsTransaction(isOfLedger: Bool) throws {
+    @Test(arguments: [false, true]) func refusedShellWriteRollsBackItsTransaction(isOfLedger: Bool) throws {
         try open(applying: log(through: 4)).close()
         let (path, table) = isOfLedger ? (replicas.ledgerPath, "log_rows") : (replicas.tablePath(), "key_values")
         let output = try run("/bin/sh", ["-c", "printf 'BEGIN;\\nDELETE FROM \(table);\\nROLLBACK;\\n' | sqlite3 \(path) 2>&1; true"])
@@ -87,7 +87,7 @@ import Testing
         #expect(try shell(path, "SELECT name FROM sqlite_schema WHERE type = 'trigger' AND sql NOT LIKE '%RAISE(ROLLBACK%'") == "")
     }
 
-    @Test func aNodeDropsIndexesAndStatisticsAndKeepsViews() throws {
+    @Test func startDropsUserIndexesAndStatisticsButKeepsUserViews() throws {
         try open(applying: log(through: 4)).close()
         let files = [(replicas.ledgerPath, "log_rows"), (replicas.tablePath(), "key_values")]
         let names = "SELECT group_concat(name) FROM sqlite_schema"
@@ -109,7 +109,7 @@ import Testing
         #expect(recorder.seen.receipts == [1] && recorder.seen.failures.isEmpty)
     }
 
-    @Test func aPrefixUsesTheIndex() throws {
+    @Test func prefixViewQueryUsesKeyIndex() throws {
         try open(applying: [opening] + zip(2..., ["user", "user:", "user:é", "user;"]).map { set($0, $1, "v") }).close()
         let query = "SELECT key FROM key_prefixes WHERE prefix = 'user:'"
         #expect(try shell(replicas.linkPath, query) == "user:\nuser:é")
@@ -160,7 +160,7 @@ import Testing
         #expect(try shell(replicas.linkPath, "SELECT later_writes FROM freshness").hasSuffix("slot > 1"))
     }
 
-    @Test(arguments: [true, false]) func underLoadOnlyNewKeysAreWrittenEarly(areNew: Bool) throws {
+    @Test(arguments: [true, false]) func newKeysAreFlushedEarlyButOverwritesAreNot(areNew: Bool) throws {
         let replica = try open(applying: [opening])
         defer { replica.close() }
         replica.table.apply((2...101).map { set($0, areNew ? "key\($0)" : "key", "value") })
@@ -168,7 +168,7 @@ import Testing
         #expect(try keyCount() == (areNew ? "100" : "0"))
     }
 
-    @Test func refusalsAreRecordedAlsoByAReplay() throws {
+    @Test func logReplayRecordsSameRefusedWritesAsLiveApply() throws {
         let commands = ["SET a 1", "LPUSH a x", "SET b 1"].map { Command.mutation(.request($0)) }
         let watched = [WatchedKey(key: bytes("a"), modifiedSlot: 1)]
         let first = entry(2, .request("SET a 0"))

@@ -70,7 +70,7 @@ struct RandomCommands {
         case 9, 10:
             let span = Int64(1 + number(below: 2000))
             return .write(SetString(key: key, value: value, timeToLive: .milliseconds(span)))
-        case 11: return .write(Expire(key: key, .milliseconds(Int64(number(below: 300))), condition: .ifAny))
+        case 11: return .write(Expire(key: key, .milliseconds(Int64(number(below: 300))), condition: .ifHasTTL))
         case 12: return .removeExpired(keys: [key, bytes("key3")])
         case 13:
             let (first, second) = (mutation(), mutation())

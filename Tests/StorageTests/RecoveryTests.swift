@@ -45,7 +45,7 @@ import Testing
     }
 
     /// A crash under load leaves a batch that was being written, and the beginning of the next.
-    @Test(arguments: [(199, 100), (450, 400)]) func aStartDoesNotWaitForItsLastFullBatch(last: UInt64, rolled: UInt64) throws {
+    @Test(arguments: [(199, 100), (450, 400)]) func startupReplaysLastBatchOfLogInBackground(last: UInt64, rolled: UInt64) throws {
         try fill(through: last, applied: 0)
         let recorder = Recorder()
         var replicas = replicas
@@ -72,7 +72,7 @@ import Testing
     }
 
     /// With a mapped file, a disk error would be a signal instead of an error code.
-    @Test func theFileIsMappedOnlyUntilTheTableIsRolledForward() throws {
+    @Test func tableFileIsNotMemoryMappedAfterRecovery() throws {
         try fill(through: 30, applied: 5)
         let replica = try replicas.open()
         let maps = try run("/bin/cat", ["/proc/\(getpid())/maps"])
@@ -220,7 +220,7 @@ import Testing
     }
 
     /// The missing row was chosen, so a peer has it. To vote, the replica only needs to know that the slot was chosen.
-    @Test func gapBelowTheChosenIndexIsLeftToAPeer() throws {
+    @Test func missingChosenEntryIsTreatedAsCompacted() throws {
         try fill(through: 30, applied: 5)
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 20")
         let recorder = Recorder()
@@ -265,7 +265,7 @@ import Testing
         #expect(count(replica, recorder) == .integer(2))
     }
 
-    @Test func aNewerFileIsRefused() throws {
+    @Test func newerSchemaVersionIsRefused() throws {
         try fill(through: 3, applied: 3)
         _ = try shell(replicas.ledgerPath, "PRAGMA user_version = 17; INSERT INTO migrations VALUES (17, 'V0017_x', '', '', '0.9.0')")
         let error = #expect(throws: StorageError.self) { _ = try replicas.open() }
@@ -305,7 +305,7 @@ import Testing
         #expect(error?.description.contains("V0001_table (x)") == true)
     }
 
-    @Test func someOtherSQLiteFileIsLeftAlone() throws {
+    @Test func foreignSQLiteFileIsRefusedAndLeftUnchanged() throws {
         try FileManager.default.createDirectory(atPath: replicas.path, withIntermediateDirectories: true)
         _ = try shell(replicas.ledgerPath, "CREATE TABLE recipes (name)")
         let error = #expect(throws: StorageError.self) { _ = try replicas.open() }
@@ -329,7 +329,7 @@ import Testing
         withExtendedLifetime(lock) {}
     }
 
-    @Test func aLockIsFreeWhenItsHolderIsGone() throws {
+    @Test func directoryLockIsReleasedOnDeinit() throws {
         do { _ = try NodeDirectoryLock(directory: replicas.directory.path) }
         _ = try NodeDirectoryLock(directory: replicas.directory.path)
     }

@@ -9,8 +9,8 @@ import Testing
 @Suite struct RowIDHintTests {
     private func hash(_ id: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: Checksum.combine(1, id)) }
 
-    private func demand(keys: UInt64, largestID: UInt64? = nil, bytes: Int) -> HintLayout.Demand {
-        HintLayout.Demand(keyCount: keys, largestID: largestID ?? keys, bytesMax: bytes / 3, bytesMaxForAllKeys: bytes)
+    private func demand(keys: UInt64, largestID: UInt64? = nil, bytes: Int) -> RowIDHintLayout.Requirements {
+        RowIDHintLayout.Requirements(keyCount: keys, largestID: largestID ?? keys, bytesMax: bytes / 3, bytesMaxForAllKeys: bytes)
     }
 
     @Test(arguments: [(0, 5), (1 << 33, 8)] as [(UInt64, Int)]) func nearlyEveryKeyGetsAHint(firstID: UInt64, bytesPerKey: Int) {
@@ -60,8 +60,8 @@ import Testing
         let keys = (1...1500).map { String(repeating: "k", count: 500) + "\($0)" }
         for key in keys { table.write("SET \(key) value") }
         try table.restart()
-        var scan = HintScan(path: table.replicas.tablePath(), vfs: nil, checksums: nil, layoutNumber: 1)
-        var steps: [[HintScan.Hint]] = []
+        var scan = RowIDHintScan(path: table.replicas.tablePath(), vfs: nil, checksums: nil, layoutNumber: 1)
+        var steps: [[RowIDHintScan.Hint]] = []
         while !scan.isDone { steps.append(scan.step()) }
         #expect(steps.count == 2)
         #expect(steps.joined().sorted { $0.rowID < $1.rowID }.map(\.keyHash) == keys.map { HashedKey(bytes($0)).hash })

@@ -58,7 +58,7 @@ import Testing
         #expect(try salvage(file).0.mayHaveOutdatedValues)
     }
 
-    @Test func aLeafWithoutItsHeaderStillGivesItsRows() throws {
+    @Test func rowsAreRecoveredFromLeafPageWithZeroedHeader() throws {
         let (losses, rows) = try salvage(zeroed(try specimen.page(with: "key:100new").prefix(40)))
         #expect(rows == specimen.rows)
         #expect(losses == TableLosses())
@@ -133,7 +133,7 @@ import Testing
         #expect(losses.warnings.contains { $0.contains("state row") })
     }
 
-    @Test func anOlderLeafIsReportedAndItsDeletedKeyStaysOut() throws {
+    @Test func staleLeafPageIsReportedAndResurrectsNoDeletedKey() throws {
         let page = try specimen.page(with: "key:100new")
         var file = specimen.file
         file[page] = specimen.older[page]
@@ -165,7 +165,7 @@ import Testing
         #expect(error?.kind == .newerVersion)
     }
 
-    @Test(arguments: TestSeeds.some(40)) func noDamageChangesAKeySilently(seed: UInt64) throws {
+    @Test(arguments: TestSeeds.some(40)) func salvageReportsEveryValueThatRandomDamageChanged(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var file = specimen.file
         let page = SalvageSpecimen.page(1 + random.number(below: specimen.older.count / 4096))
@@ -185,7 +185,7 @@ import Testing
         #expect(rows.count > specimen.rows.count / 2)
     }
 
-    @Test func theAdviceQuotesItsPathsAndNamesAFreeDirectory() throws {
+    @Test func suggestedCommandQuotesPathsAndNamesUnusedDirectory() throws {
         let node = directory.path + "/my data"
         for path in [node, node + ".salvaged"] { try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true) }
         for replica in ["shard1", "cluster.map/replica", "set-aside.1/shard1"] {

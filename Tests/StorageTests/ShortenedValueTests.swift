@@ -32,7 +32,7 @@ import Testing
         #expect(table.recorder.seen.failures.isEmpty)
     }
 
-    @Test func aRewrittenRowKeepsItsPlaceInAScanAndItsTTL() throws {
+    @Test func shortenedValueKeepsItsRowIDAndTTL() throws {
         let table = try DrivenTable()
         let row = "SELECT id, created_slot, expires_at FROM key_values ORDER BY id"
         for key in ["a", "b"] { table.write("SET \(key) \(String(repeating: "x", count: 700)) EX 9000") }
@@ -44,7 +44,7 @@ import Testing
         #expect(table.read("GET a") == .value(bytes("short")))
     }
 
-    @Test func aFieldMayBecomeTooLongForItsRow() throws {
+    @Test func hashFieldMovesToOverflowTableAndBackWithItsLength() throws {
         let table = try DrivenTable()
         for length in [700, 5000, 3] {
             let value = String(repeating: "x", count: length)

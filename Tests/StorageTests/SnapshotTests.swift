@@ -41,7 +41,7 @@ import Testing
         return try #require(sent.seen.chunks.last.flatMap { $0 })
     }
 
-    @Test func aSnapshotIsAPlainFileAtOneSlot() throws {
+    @Test func snapshotIsStandaloneSQLiteFileAsOfOneSlot() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(20), mustBeNew: false)
@@ -75,7 +75,7 @@ import Testing
     }
 
     /// A table that is built from the snapshot has to shrink in small steps too.
-    @Test func aSnapshotLeavesOutFreePagesAndKeepsItsMode() throws {
+    @Test func snapshotOmitsFreePagesAndKeepsIncrementalVacuum() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 50, recorder, value: String(repeating: "v", count: 8000))
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(50), mustBeNew: true)
@@ -174,7 +174,7 @@ import Testing
     }
 
     /// A shell delays the installation of a snapshot. No other snapshot is made during that time.
-    @Test func offersThatWaitForAnInstallationAreAnsweredInTheirOrder() throws {
+    @Test func snapshotRequestsDuringInstallAreAnsweredAfterItInOrder() throws {
         let (sent, received) = (Recorder(), Recorder())
         let from = try filled(source, through: 40, sent)
         let to = try filled(receiver, through: 10, received)
@@ -257,7 +257,7 @@ import Testing
         from.close()
     }
 
-    @Test func aCopyThatIsDeletedHalfWayFailsOnlyItsSnapshot() throws {
+    @Test func deletingUnfinishedSnapshotFileFailsOnlyThatSnapshot() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 100, recorder, value: String(repeating: "v", count: 120_000))
         replica.close()
@@ -323,7 +323,7 @@ import Testing
         #expect(recorder.seen.notices.contains { $0.contains("20.sqlite is not what was written") })
     }
 
-    @Test(arguments: ["rm", "truncate -s 100"]) func aSnapshotThatIsLostInTransferEndsOnlyTheTransfer(command: String) throws {
+    @Test(arguments: ["rm", "truncate -s 100"]) func deletedOrTruncatedSnapshotFailsOnlyItsTransfer(command: String) throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         defer { replica.close() }

@@ -35,7 +35,7 @@ import Testing
         #expect(try replicas.open().ledgerState.peers == memories)
     }
 
-    @Test func olderCopyVerdictSurvivesARestart() throws {
+    @Test func detectedLedgerRollbackIsRememberedAcrossRestart() throws {
         let first = try replicas.open()
         let membership = Membership(stage: .notMember, genesis: [], reporter: NodeID(rawValue: 3))
         first.ledger.commit(LedgerWrite(number: 1, membership: membership))

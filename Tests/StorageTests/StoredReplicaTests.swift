@@ -36,7 +36,7 @@ import Testing
     }
 
     /// A salvage takes over only if the damage shows before the copy begins.
-    @Test func openRowAtAChosenRowsPositionIsRefusedBeforeCopying() throws {
+    @Test func undecidedRowInPlaceOfChosenRowIsDetectedBeforeRestore() throws {
         let replicas = try stopped([opening, set(2, "k", "chosen"), set(3, "k", "chosen"), set(4, "k", "open")], chosenUpTo: 3)
         _ = try shell(replicas.ledgerPath, "UPDATE OR REPLACE log_rows SET place = place - 2 WHERE slot = 4")
         let replica = try StoredReplica(directory: replicas.path)

@@ -52,7 +52,7 @@ import Testing
         #expect(replicas.expiredTotals.counts == ExpiredCounts(keys: 3, fields: 4))
     }
 
-    @Test func theAverageOfSeveralShardsIsWeighted() throws {
+    @Test func averageTTLAcrossShardsIsWeightedByKeyCount() throws {
         func counts(_ columns: Int64...) throws -> KeyCounts {
             try #require(KeyCounts(.integers(columns.flatMap { [Int64?](repeating: $0, count: Database.count) })))
         }

@@ -57,7 +57,7 @@ struct TableComparisonTests {
         #expect(later.seen.notices.contains { $0.contains("it is made again, from the log") }, "\(later.seen.notices)")
     }
 
-    @Test func theRowsHashIsKnownAtEachOfTheLastSlots() throws {
+    @Test func tableHashIsAvailableForEachRecentSlot() throws {
         let replica = try filled { $0 }
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         let rows = try #require(recorder.seen.offers.last.flatMap { $0 }?.rowsHashAwaitingQuorum)

@@ -109,7 +109,7 @@ import Testing
         replica.close()
     }
 
-    @Test func changesOfALongStringShareABatchAlsoWithSmallCaches() throws {
+    @Test func changesOfLongStringShareABatchDespiteSmallCaches() throws {
         var replicas = replicas
         replicas.limits.shrinkToFit(CacheBudget(byteCount: 16 << 20))
         replicas.writeBudget = WriteMemoryBudget(memoryLimit: 64 << 20)
@@ -344,7 +344,7 @@ import Testing
     }
 
     /// The search returns each expired key once, in order of expiry, and reports when the next one expires.
-    @Test(arguments: [65_536, 100]) func expiredKeysAreFound(unwrittenMax: Int) throws {
+    @Test(arguments: [65_536, 100]) func expirySearchReturnsEachExpiredKeyOnceInOrder(unwrittenMax: Int) throws {
         var replicas = replicas
         replicas.limits.entriesPerBatchMax = unwrittenMax
         let recorder = Recorder()
@@ -403,7 +403,7 @@ import Testing
         replica.table.apply([opening, entry(2, .transfer(.prepare(attempt: 1, .all))), entry(3, .transfer(.put(attempt: 1, [row])))])
         replica.table.findExpiredKeys(at: 100, includingReported: true)
         #expect(recorder.seen.expiries.last?.expiredKeys == [])
-        replica.table.apply([entry(4, .transfer(.open(attempt: 1, time: 100, slotsBefore: 0)))])
+        replica.table.apply([entry(4, .transfer(.open(attempt: 1, time: 100, sourceSlotCount: 0)))])
         #expect(
             recorder.seen.expiries.last == KeyExpiryReport(newestAppliedEntryTime: 100, nextKeyExpiryTime: 100, expiredKeys: nil),
             "the leader has to ask again")

@@ -30,7 +30,7 @@ import Testing
         #expect(Set(found.map(\.severity)) == [isAgreed ? .repairable : .needsPeer], "\(found)")
     }
 
-    @Test func aStoppedReplicaNeedsNoPeerForABadIndex() throws {
+    @Test func corruptKeyIndexIsReportedAsLocallyRepairable() throws {
         try fill()
         try flipInIndex("key15", of: replicas.tablePath())
         #expect(Set(replicas.tableFindings.map(\.severity)) == [.repairable])

@@ -21,7 +21,7 @@ import Testing
     }
 
     /// A new command or operation needs a row in the ledger's table `operations`.
-    @Test func everyKindAndOperationHasAName() throws {
+    @Test func operationsTableNamesEveryCommandKind() throws {
         try replicas.open().close()
         let kinds = (UInt8.min ... .max).filter { kind in
             do throws(CodingError) { _ = try SessionCommand(bytes: [SessionCommand.version, kind]) } catch {
@@ -59,7 +59,7 @@ import Testing
         }
     }
 
-    @Test func aKeyThatLooksLikeOneOfAnotherDatabaseKeepsItsName() throws {
+    @Test func keysViewShowsKeyEndingInDatabaseSuffixUnchanged() throws {
         let second = try #require(Database(1))
         let other = second.stored(bytes("a"))
         let changes = [other, Database.first.stored(other)].map { key -> Mutation in
@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test func aStreamShowsItsEntriesWithAnyID() throws {
+    @Test func streamsViewShowsMaximalEntryIDs() throws {
         let changes: [Mutation] = [
             .request("XADD x \(UInt64.max - 1)-\(UInt64.max) a b"), .request("XGROUP CREATE x group 0 ENTRIESREAD 0"),
             .request("XREADGROUP GROUP group ada STREAMS x >"),

@@ -43,7 +43,7 @@ import Testing
     }
 
     /// SQLite overwrites its own frames, and corrects their checksums. No sync follows, and a copy has to verify those checksums.
-    @Test(arguments: WriteOrder.workable) func aCommitWithOverwrittenFramesIsInTheFile(order: WriteOrder) throws {
+    @Test(arguments: WriteOrder.workable) func commitWithOverwrittenFramesIsRecoverableFromCopiedWAL(order: WriteOrder) throws {
         let (path, copy) = (directory.path + "/live.sqlite", directory.path + "/copy.sqlite")
         let connection = try connect(path, order)
         try connection.execute("BEGIN; \(Self.insertion); UPDATE rows SET bytes = zeroblob(3000); COMMIT")

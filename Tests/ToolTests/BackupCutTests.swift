@@ -16,12 +16,12 @@ private func cut(_ commits: [LoggedCommit]) -> BackupCut {
 @Suite struct BackupCutTests {
     @Test func cutKeepsCommitWhosePreparesAreAllIncluded() {
         let found = cut([commit(1, in: "a", at: 20, ["a": 19, "b": 20])])
-        #expect(found.slots == ["a": 20, "b": 20, "c": 20] && found.isWhole)
+        #expect(found.slots == ["a": 20, "b": 20, "c": 20] && found.hasWholeTransactions)
     }
 
     @Test func cutEndsBeforeFirstCommitWithMissingPrepare() {
         let found = cut([commit(1, in: "a", at: 15, ["a": 14, "b": 21]), commit(2, in: "a", at: 18, ["a": 17, "c": 22])])
-        #expect(found.slots == ["a": 14, "b": 20, "c": 20] && found.isWhole)
+        #expect(found.slots == ["a": 14, "b": 20, "c": 20] && found.hasWholeTransactions)
     }
 
     @Test(arguments: [[0, 1, 2], [2, 1, 0], [1, 2, 0]]) func movingCutBackCascadesToOtherShards(order: [Int]) {
@@ -38,13 +38,13 @@ private func cut(_ commits: [LoggedCommit]) -> BackupCut {
 
     @Test func cutNeverMovesBeforeSnapshot() {
         let first = cut([commit(1, in: "a", at: 11, ["a": 9, "b": 21])])
-        #expect(first.slots["a"] == 10 && first.isWhole)
+        #expect(first.slots["a"] == 10 && first.hasWholeTransactions)
         let remembered = cut([commit(1, in: "a", at: 10, ["a": 9, "b": 21])])
-        #expect(remembered.slots["a"] == 20 && !remembered.isWhole)
+        #expect(remembered.slots["a"] == 20 && !remembered.hasWholeTransactions)
     }
 
     @Test func operatorDecisionAndUnknownShardDoNotMoveCut() {
         let found = cut([commit(1, in: "a", at: 15, ["a": 0, "b": 0]), commit(2, in: "a", at: 16, ["a": 14, "gone": 99])])
-        #expect(found.slots == ["a": 20, "b": 20, "c": 20] && found.isWhole)
+        #expect(found.slots == ["a": 20, "b": 20, "c": 20] && found.hasWholeTransactions)
     }
 }

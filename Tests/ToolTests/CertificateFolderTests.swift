@@ -6,7 +6,7 @@ import Foundation
 import Testing
 
 @Suite struct CertificateFolderTests {
-    @Test func anExpiredAuthoritySignsNothing() throws {
+    @Test func expiredCAIssuesNoCertificates() throws {
         let folder = TemporaryDirectory()
         defer { withExtendedLifetime(folder) {} }
         let authority = try CertificateMaker(cluster: "shop", now: Date(timeIntervalSince1970: 86_400)).authority()
@@ -21,7 +21,7 @@ import Testing
             try text.write(toFile: "\(folder.path)/\(name)", atomically: true, encoding: .utf8)
         }
         let failure = try #require(throws: ExitFailure.self) {
-            try CertificateFolder(folder.path, days: 30).fill(configurationPath: folder.path + "/cluster.yaml", client: nil)
+            try CertificateFolder(folder.path, days: 30).issueCertificates(configurationPath: folder.path + "/cluster.yaml", client: nil)
         }
         #expect(failure.code == 78)
         #expect(failure.description.contains("has expired"))

@@ -37,7 +37,7 @@ import Testing
     }
 
     /// New nodes have joined, and everything is still on the old ones. Each shard stays in three datacenters.
-    @Test func newNodesGetTheirShare() throws {
+    @Test func adviceMovesReplicasAndLeadersToNewNodes() throws {
         let line = ", nodes: [n1, n3, n5]"
         let advice = try advice([(line, "n1", 1), (line, "n1", 1), (line, "n1", 1), (line, "n1", 1)])
         #expect(

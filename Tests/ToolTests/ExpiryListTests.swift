@@ -11,23 +11,23 @@ final class ExpiryListTests {
 
     deinit { unlink(path) }
 
-    private func open(isNew: Bool = true, counts: Range<Int> = 0..<100) throws -> ExpiryList {
-        try ExpiryList(path: path, isNew: isNew, band: band, counts: counts)
+    private func open(isNew: Bool = true, keyCountRange: Range<Int> = 0..<100) throws -> ExpiryList {
+        try ExpiryList(path: path, isNew: isNew, band: band, keyCountRange: keyCountRange)
     }
 
     /// Passes a `PEXPIREAT` to the list, and returns whether its time stays held back.
     @discardableResult private func expire(_ key: Bytes, at time: Int64, in list: ExpiryList) -> Bool {
         var words = [Bytes("PEXPIREAT".utf8), key, Bytes("\(band.lowerBound + time)".utf8)]
-        list.note(&words, keys: [key], at: 0)
+        list.recordExpiry(&words, keys: [key], at: 0)
         return words[2] != Bytes("\(time)".utf8)
     }
 
-    private func note(_ command: String, _ keys: Bytes..., in list: ExpiryList) {
+    private func recordExpiry(_ command: String, _ keys: Bytes..., in list: ExpiryList) {
         var words = [Bytes(command.utf8)] + keys
-        list.note(&words, keys: keys, at: 0)
+        list.recordExpiry(&words, keys: keys, at: 0)
     }
 
-    @Test func distantExpiryIsHeldBackOnlyOnceItIsNear() throws {
+    @Test func importSuspendsLongTTLOnlyShortlyBeforeItExpires() throws {
         let list = try open()
         #expect(expire(a, at: minute, in: list) && !expire(b, at: hour, in: list))
         #expect(list.heldKeys == [a] && list.dueKeys(at: 0).isEmpty)
@@ -44,17 +44,17 @@ final class ExpiryListTests {
     @Test func renameAndCopyCarryOverExpiryTracking() throws {
         let list = try open()
         expire(a, at: hour, in: list)
-        note("RENAME", a, b, in: list)
+        recordExpiry("RENAME", a, b, in: list)
         #expect(list.dueKeys(at: hour).contains(b))
         expire(b, at: minute, in: list)
-        note("HPEXPIREAT", b, in: list)
-        note("COPY", b, c, in: list)
+        recordExpiry("HPEXPIREAT", b, in: list)
+        recordExpiry("COPY", b, c, in: list)
         list.review(c, expiringAt: band.lowerBound + minute, at: hour)
         #expect(list.heldKeys.contains(c) && list.keysWithHeldFields.contains(c))
     }
 
-    @Test func expiriesOfFirstKeysAndKeysBeyondLimitAreHeldBack() throws {
-        let list = try open(counts: 1..<2)
+    @Test func importSuspendsTTLsOfFirstKeysAndKeysBeyondListLimit() throws {
+        let list = try open(keyCountRange: 1..<2)
         #expect(expire(a, at: hour, in: list) && !expire(b, at: hour, in: list) && list.isComplete)
         #expect(expire(c, at: hour, in: list) && !list.isComplete)
     }

@@ -29,21 +29,21 @@ import Testing
         }
     }
 
-    @Test func aSplitMovesNoOtherShard() throws {
+    @Test func splitMovesNoReplicasOfOtherShards() throws {
         let running = try file(twenty)
         let split = try file([#"  s10: { keys: "k10..k10m" }"#, #"  half: { keys: "k10m..k11", from: s10 }"#] + twenty.dropFirst())
         #expect(copies(from: running, to: split).count > 50)
         #expect(copies(from: running, to: try applied(split, to: running)) == [])
     }
 
-    @Test func aNewNodeGetsItsShareAndNothingElseMoves() throws {
+    @Test func addingNodeMovesOnlyItsShareOfReplicas() throws {
         let running = try file(twenty)
         let grown = try applied(try file(nodes: 7, twenty), to: running)
         #expect(copies(from: running, to: grown) == Array(repeating: 7, count: 6))
         #expect(grown.cluster.shards.allSatisfy { Set(($0.nodes ?? []).map { grown.cluster.node($0)?.datacenter }).count == 3 })
     }
 
-    @Test func aDrainedNodeLosesItsReplicasAndNothingElseMoves() throws {
+    @Test func drainingNodeMovesOnlyItsReplicas() throws {
         let running = try file(
             twenty + [#"  w: { keys: "w*", nodes: [n0, n1, n2], witnesses: [n0] }"#, #"  x: { keys: "x*", leader: n0 }"#])
         let (first, fourth) = (NodeID(rawValue: 1), NodeID(rawValue: 4))

@@ -40,7 +40,7 @@ import Testing
         ("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true"),
         ("c\n", "c\ncluster-mode: standalone\n"), ("D4", "D4, sentinel: h:26379"), ("D4", "D4, socket: /run/s"),
     ])
-    func fieldPassesThroughTheMapWithoutARestart(old: String, new: String) throws {
+    func liveSettingRoundTripsThroughMapAndNeedsNoRestart(old: String, new: String) throws {
         let running = try file()
         let next = try ParsedFile(text: running.text.replacing(old, with: new))
         #expect(try next.rows.cluster(source: "the map").withSettings(of: running.cluster) == next.cluster)
@@ -64,7 +64,7 @@ import Testing
         #expect(next.withSettings(of: running) == next)
     }
 
-    @Test func thePlanNamesTheShardsThatChange() throws {
+    @Test func planListsShardsWhoseReadModeChanges() throws {
         #expect(
             try change(file(), file("everywhere", ofA: "lease")).plan == [
                 "b: each full replica will answer reads, and writes will wait for the farthest"

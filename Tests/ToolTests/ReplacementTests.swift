@@ -27,10 +27,10 @@ import Testing
         """
     }
 
-    private func step(_ nodes: [String]) throws -> Replacement.Step {
+    private func step(_ nodes: [String]) throws -> NodeReplacement.Step {
         let text = #"{ "cluster": "demo", "nodes": [\#(nodes.joined(separator: ", "))] }"#
         let status = try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8))
-        return Replacement.step(of: "dc2", "shard1", in: status)
+        return NodeReplacement.step(of: "dc2", "shard1", in: status)
     }
 
     private func member(_ incarnation: String, isVoter: Bool) -> String {
@@ -44,7 +44,7 @@ import Testing
 
     @Test func replacementWaitsForLearnerToCatchUp() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: false)))
-        #expect(try step([leader, node("dc2", shard(role: "follower", incarnation: "new"))]) == .catchesUp(applied: 40, of: 90))
+        #expect(try step([leader, node("dc2", shard(role: "follower", incarnation: "new"))]) == .catchingUp(applied: 40, of: 90))
     }
 
     @Test func replacementIsDoneOnceReplicaVotes() throws {
@@ -54,7 +54,7 @@ import Testing
 
     @Test func voterThatLostItsStateIsNotCountedAsVoting() throws {
         let leader = node("dc1", shard(role: "leader", incarnation: "1", member: member("old", isVoter: true)))
-        #expect(try step([leader, node("dc2", shard(role: "stranger", incarnation: "old"))]) == .hasForgotten)
+        #expect(try step([leader, node("dc2", shard(role: "stranger", incarnation: "old"))]) == .lostPromises)
     }
 
     @Test func replacementWaitsWhileLeadersConfigurationIsPending() throws {

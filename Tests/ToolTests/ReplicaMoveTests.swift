@@ -77,7 +77,7 @@ import Testing
         #expect(try steps(["a": leader, "b": follower, "c": follower, "d": Replica(isChecking: true)]) == [.wait("d checks its table")])
     }
 
-    @Test func aMoveEndsOnceTheRunningMembersKnowOfIt() throws {
+    @Test func moveFinishesOnceRunningMembersStoredNewConfiguration() throws {
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
         let late = Replica(role: "follower", chosen: 8, isPending: true)
         #expect(try steps(["a": leader, "b": follower, "c": late]) == [.wait("c has yet to store who the members are")])
@@ -121,7 +121,7 @@ import Testing
         #expect(try steps(["a": follower]) == [.wait("it has no leader at the moment")])
     }
 
-    @Test func aReplicaLeavesAndComesBackAsAWitness() throws {
+    @Test func fullReplicaBecomesWitnessByRemovalAndRejoin() throws {
         var leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
         func plan(_ third: Replica) throws -> ReplicaMove { try move(["a": leader, "b": follower, "c": third], witness: "c") }
         #expect(try plan(follower).steps == [.setMembers(leader: "a")])
@@ -138,10 +138,10 @@ import Testing
     @Test func restoredShardCannotMoveBeforeBootstrap() throws {
         let (running, restored) = (try cluster("nodes: [a, b, c]"), Replica(role: "unborn", chosen: 9))
         let moved = BootstrapGate(from: running, to: try cluster("nodes: [a, b, d]"))
-        #expect(try moved.delay(status(["a": restored, "b": restored, "d": Replica()]))?.hasPrefix("s can't move") == true)
-        #expect(try moved.delay(status(["d": Replica()])) != nil)
-        #expect(try moved.delay(status(["a": restored, "b": follower])) == nil)
-        #expect(try BootstrapGate(from: running, to: running).delay(status(["a": restored])) == nil)
+        #expect(try moved.waitReason(status(["a": restored, "b": restored, "d": Replica()]))?.hasPrefix("s can't move") == true)
+        #expect(try moved.waitReason(status(["d": Replica()])) != nil)
+        #expect(try moved.waitReason(status(["a": restored, "b": follower])) == nil)
+        #expect(try BootstrapGate(from: running, to: running).waitReason(status(["a": restored])) == nil)
     }
 
     /// Its first members would wait forever for that node to give up its replica.
@@ -149,8 +149,8 @@ import Testing
         let added = "\nadded: [s]"
         let moved = BootstrapGate(from: try cluster("nodes: [a, b, c]", added), to: try cluster("nodes: [a, b, d]", added))
         let unborn = Replica(role: "unborn")
-        #expect(try moved.delay(status(["a": unborn, "c": unborn])) != nil)
-        #expect(try moved.delay(status(["a": unborn, "b": unborn])) == nil)
+        #expect(try moved.waitReason(status(["a": unborn, "c": unborn])) != nil)
+        #expect(try moved.waitReason(status(["a": unborn, "b": unborn])) == nil)
     }
 
     @Test func diagnosisReportsNodesNotRestoredFromSameBackup() throws {

@@ -55,9 +55,9 @@ import Testing
     @Test func backupDoesNotFitClusterWithDifferentShards() throws {
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        #expect(try RestorePlan.fits(directory, cluster()))
+        #expect(try RestorePlan.hasSameShards(directory, cluster()))
         for shards in [[("shard1", "b*")], [("shard2", "a*")], [("shard1", "a*"), ("shard2", "b*")]] {
-            #expect(try !RestorePlan.fits(directory, cluster(shards: shards)))
+            #expect(try !RestorePlan.hasSameShards(directory, cluster(shards: shards)))
         }
     }
 
@@ -78,9 +78,9 @@ import Testing
     @Test func restoreRefusesNonEmptyDirectory() throws {
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        #expect(throws: ExitFailure.self) { try RestorePlan.checkIsFree(directory) }
-        try RestorePlan.checkIsFree(directory + "/new")
+        #expect(throws: ExitFailure.self) { try RestorePlan.requireEmptyDirectory(directory) }
+        try RestorePlan.requireEmptyDirectory(directory + "/new")
         try FileManager.default.createDirectory(atPath: directory + "/volume/lost+found", withIntermediateDirectories: true)
-        try RestorePlan.checkIsFree(directory + "/volume")
+        try RestorePlan.requireEmptyDirectory(directory + "/volume")
     }
 }

@@ -28,7 +28,7 @@ private func forget(_ number: UInt64) -> Mutation { .twoPhase(.forget([id(number
 private struct Copied {
     private let replicas = Replicas()
     let shard: RollForward.Shard
-    let logged: LoggedShard
+    let logged: TableWithLog
     private let path: String
 
     init(
@@ -58,7 +58,7 @@ private struct Copied {
         for row in entries where row.slot > start {
             #expect(try fetched.append(logReadReply: LogPage([row], lastAvailableSlot: end).bytes) == end)
         }
-        logged = try LoggedShard(name: name, table: BackupTable(path: path, environment: .onRealFileSystem()), log: fetched)
+        logged = try TableWithLog(name: name, table: BackupTable(path: path, environment: .onRealFileSystem()), log: fetched)
         shard = RollForward.Shard(name: name, table: logged.table, log: fetched, end: end)
     }
 
@@ -76,7 +76,7 @@ private struct Copied {
 /// Rolls both shards forward, and returns their keys.
 private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
     let rollForward = try RollForward([a.shard, b.shard])
-    #expect(rollForward.cut.isWhole)
+    #expect(rollForward.cut.hasWholeTransactions)
     _ = try rollForward.run()
     return try [a, b].flatMap { file in
         try file.expectFinished()
@@ -109,7 +109,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(try rewind(before: "a:2", copies[0], copies[1]).ends == [Slot(1), Slot(2)])
     }
 
-    @Test func rewindBeforeFlushIsNotPulledPastItByTransaction() throws {
+    @Test func rewindExcludesFlushDespiteOverlappingTransaction() throws {
         let a = try Copied("a", log: [prepare(1, "SET a 1"), .request("FLUSHALL"), commit(1, a: 2, b: 3)])
         let b = try Copied("b", log: [.request("FLUSHALL"), prepare(1, "SET x 1"), commit(1, a: 2, b: 3)])
         #expect(try rewind(before: "a:3", a, b).ends == [Slot(2), Slot(1)])
@@ -130,7 +130,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
     }
 
     @Test(arguments: [(0, 1, true), (400, 1, false), (400, 3, true), (2000, 3, false)] as [(UInt64, Int, Bool)])
-    func rewindReportsDoubtAboutNearbyWriteInOtherShard(clockAhead: UInt64, nodeCount: Int, isInDoubt: Bool) throws {
+    func rewindWarnsOfNearlySimultaneousWriteInOtherShard(clockAhead: UInt64, nodeCount: Int, isInDoubt: Bool) throws {
         let other = try Copied("b", log: [.request("SET x 1")], clockAhead: clockAhead)
         #expect(
             try rewind(before: "a:2", try Copied("a", log: [.request("DEL a")]), other, nodeCount: nodeCount).doubts.isEmpty != isInDoubt)
@@ -149,7 +149,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(found.keys == ["a=1", "x=1"] && found.doubts.isEmpty)
     }
 
-    @Test func rewindReportsDoubtIfCommandWaitedBehindAnother() throws {
+    @Test func rewindWarnsIfTargetCommandWasDeferred() throws {
         let a = try Copied("a", log: [prepare(1, "SET a 1"), .request("INCR a"), .request("DEL a"), commit(1, a: 2, b: 2)])
         let found = try rewind(before: "a:4", a, try Copied("b", log: [prepare(1, "SET x 1")]))
         #expect(found.doubts.first?.contains("it has waited") == true)
@@ -157,16 +157,16 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
 
     /// The hand-over at slot 5 is refused, since a transaction has locked a key. The one at slot 7 succeeds, if the log goes that far.
     @Test(arguments: [false, true], [0, 1_000] as [UInt64])
-    func rewindKeepsReceiversOpenOnlyWithSuccessfulHandOver(hasHandOver: Bool, slotsBefore: UInt64) throws {
+    func rewindActivatesReceivingShardOnlyIfHandoverSucceeded(hasHandOver: Bool, sourceSlotCount: UInt64) throws {
         let (low, high, moved) = (ShardID(name: "a"), ShardID(name: "b"), KeyBounds(lower: [109], upper: nil))
-        let first = KeyTransfer(.first, keys: .all, attempt: 0, stage: .finished, slotsBefore: slotsBefore)
+        let first = KeyTransfer(.first, keys: .all, attempt: 0, stage: .finished, sourceSlotCount: sourceSlotCount)
         let handOver: Mutation = .transfer(.handOver(receiver: high.rawValue, attempt: 3))
         let source = try Copied(
-            "a", snapshot: [.transfer(.establish(KeyTransfers([first])))],
+            "a", snapshot: [.transfer(.restoreRanges(KeyTransfers([first])))],
             log: [.transfer(.begin(receiver: high.rawValue, moved)), prepare(1, "INCR x"), handOver]
                 + (hasHandOver ? [.twoPhase(.abort(id(1))), handOver] : []))
         let receiver = try Copied(
-            "b", log: [.transfer(.prepare(attempt: 3, moved)), .transfer(.open(attempt: 3, time: 0, slotsBefore: slotsBefore + 7))])
+            "b", log: [.transfer(.prepare(attempt: 3, moved)), .transfer(.open(attempt: 3, time: 0, sourceSlotCount: sourceSlotCount + 7))])
         let shards = [
             ShardDescription(id: low, name: "a", keys: try KeyRange(text: "..m"), preferredLeader: nil),
             ShardDescription(id: high, name: "b", keys: try KeyRange(text: "m.."), preferredLeader: nil, source: low),
@@ -209,12 +209,12 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
     }
 
     /// The cluster may still answer that the write had no effect.
-    @Test func aWriteThatWaitsForALockIsLeftOut() throws {
+    @Test func rollForwardDropsWriteWaitingForLock() throws {
         let a = try Copied("a", log: [prepare(1, "INCR a"), .request("INCRBY a 100"), .request("INCR a2")])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "a2=1", "b=1"])
     }
 
-    @Test func aWriteThatWaitsOnlyForALongCommandRuns() throws {
+    @Test func rollForwardAppliesWriteQueuedBehindLongCommand() throws {
         let members = (0..<300).map { "m\($0)" }.joined(separator: " ")
         let a = try Copied("a", log: [.request("SADD a \(members)"), .request("SET a 1")], workMax: 50)
         #expect(try keys(a, Copied("b")) == ["a=1"])

@@ -6,7 +6,7 @@ import Testing
         "SELECT value FROM strings WHERE key = 'é''s'", "select\ncount(*) from STRINGS where Key='é''s';",
         "SELECT value ->> '$.or' AS \"from\" FROM strings WHERE (database = 0 OR database IN (1, 2)) AND key = 'é''s' ORDER BY 1 LIMIT 3",
     ])
-    func aQueryOfOneKeyIsALookUp(query: String) {
+    func singleKeyQueryIsRecognizedAsPointLookUp(query: String) {
         let found = SQLLookUp(arguments: ["-box", "-separator", ",", query])
         #expect(found?.view == "strings" && found?.key == Array("é's".utf8))
     }

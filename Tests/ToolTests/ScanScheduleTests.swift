@@ -28,7 +28,7 @@ import Testing
         #expect(follow(seconds: 86_400) == (polls: 1440, scans: 6))
     }
 
-    @Test mutating func aChangeEndsTheBackoff() {
+    @Test mutating func changeInSourceResetsScanBackoff() {
         follow(seconds: 100)
         follow(seconds: 160, hasChanges: true)
         #expect(follow(seconds: 10, hasChanges: true).scans == 10)

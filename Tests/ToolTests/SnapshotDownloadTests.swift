@@ -100,8 +100,8 @@ private final class OneNode: BackupSource {
         return .array([.integer(2), .integer(Int64(file.count)), .bulk(bytes(String(stream.checksum, radix: 16)))])
     }
 
-    func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork {
-        BackupWork(
+    func start(_ work: @escaping @Sendable () throws -> Void) -> BackgroundBackupTask {
+        BackgroundBackupTask(
             { [beforeCheck] in
                 try beforeCheck()
                 try work()
@@ -135,7 +135,7 @@ struct SnapshotDownloadTests {
         #expect(failure == .unavailable("no node gives a snapshot of a: h:1: \(text); h:1: \(text)"))
     }
 
-    @Test func aShardIsCheckedWhileTheNextIsCopied() throws {
+    @Test func snapshotVerificationOverlapsNextShardsDownload() throws {
         struct NextShardIsNotCopied: Error {}
         let node = try OneNode()
         let nextIsRead = DispatchSemaphore(value: 0)

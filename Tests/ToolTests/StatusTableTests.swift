@@ -96,7 +96,7 @@ import Testing
         #expect(!raised.contains("features") && raised.contains("level 8 "))
     }
 
-    @Test func releaseBelowTheFloorIsNamedAsTheCauseOfADownLink() throws {
+    @Test func unsupportedOldReleaseIsReportedAsCauseOfDownLink() throws {
         let old = status(of: "dc3", peer: "dc2", role: "follower", applied: 1)
             .replacing(#""0.7.0", "supportedFeatureLevel": 7"#, with: #""0.6.0", "supportedFeatureLevel": 6"#)
         let new = status(of: "dc1", peer: "dc2", role: "leader", applied: 1)
@@ -107,7 +107,7 @@ import Testing
         #expect(ClusterDiagnosis(cluster).findings(downSince: nil).contains { $0.advice == "\(refusal)." })
     }
 
-    @Test func aReplicaThatDoesNotVoteSaysWhy() throws {
+    @Test func tableShowsWhyAReplicaDoesNotVote() throws {
         let nodes = ["unborn", "stranger"].map { answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: $0, applied: 0))"#) }
         let table = try cluster(nodes).table()
         #expect(table.contains("waits for dc3"))

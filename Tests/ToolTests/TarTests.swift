@@ -23,7 +23,7 @@ import Testing
         do { return try TarReader.unpack(StandardStream(descriptor: descriptor), into: root + "/in") } catch { return "\(error)" }
     }
 
-    @Test(arguments: [0, 8_589_934_591, 8_589_934_592, UInt64.max]) func aHeaderHoldsAnySize(byteCount: UInt64) {
+    @Test(arguments: [0, 8_589_934_591, 8_589_934_592, UInt64.max]) func headerRoundTripsAnyFileSize(byteCount: UInt64) {
         let header = TarHeader(file: "a.sqlite", byteCount: byteCount)
         #expect(TarHeader(header.fileBlock(mode: 0o600, modifiedAt: 1)) == header)
     }

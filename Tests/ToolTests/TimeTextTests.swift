@@ -18,7 +18,7 @@ import Testing
     ])
     func outputOfDateCommandIsParsed(text: String) { #expect(TimeText.parse(text).map(TimeText.of) == "2023-11-04T12:13:20.000Z") }
 
-    @Test func anUnknownZoneIsNamed() {
+    @Test func errorNamesUnknownTimeZone() {
         #expect(TimeText.parse("Sat Nov 4 12:13:20 XYZ 2023") == nil && TimeText.problem("Sat Nov 4 12:13:20 XYZ 2023").contains("XYZ"))
     }
 

@@ -31,8 +31,8 @@ private final class Certificates: Sendable {
         try Data(pair.key.utf8).write(to: URL(fileURLWithPath: "\(folder)/\(name).key"))
     }
 
-    func encryption(of node: String, acceptsPlain: Bool = false) throws -> Encryption {
-        let settings = EncryptionSettings(folder: folder, acceptsPlain: acceptsPlain, clientsNeedCertificates: false)
+    func encryption(of node: String, acceptsPlaintext: Bool = false) throws -> Encryption {
+        let settings = EncryptionSettings(folder: folder, acceptsPlaintext: acceptsPlaintext, clientsNeedCertificates: false)
         return try Encryption(settings, folder: folder, node: node)
     }
 
@@ -90,7 +90,7 @@ private final class Certificates: Sendable {
     {
         let certificates = try Certificates()
         let encryptions = try [(first, "node1"), (second, "node2")].map { isEncrypted, name in
-            isEncrypted ? try certificates.encryption(of: name, acceptsPlain: true) : nil
+            isEncrypted ? try certificates.encryption(of: name, acceptsPlaintext: true) : nil
         }
         try await pair(try await loopbackCluster(), encryptions[0], encryptions[1], exchange)
         if first, second {
@@ -100,7 +100,7 @@ private final class Certificates: Sendable {
         }
     }
 
-    @Test func aSilentPeerIsNotTriedInPlainText() async throws {
+    @Test func unresponsivePeerCausesNoFallbackToPlainText() async throws {
         final class FirstByte: ChannelInboundHandler {
             typealias InboundIn = ByteBuffer
             private var take: ((UInt8?) -> Void)?
@@ -116,7 +116,7 @@ private final class Certificates: Sendable {
         }.bind(host: "127.0.0.1", port: description.nodes[1].peer.port).get()
         var limits = TransportLimits.quick
         limits.streamSilenceMax = .milliseconds(100)
-        let encryption = try certificates.encryption(of: "node1", acceptsPlain: true)
+        let encryption = try certificates.encryption(of: "node1", acceptsPlaintext: true)
         let node = try await RunningNode(description, id(1), on: group.next(), limits: limits, encryption: encryption)
         let handshake: UInt8 = 0x16
         for await byte in bytes.prefix(5) { #expect(byte == handshake) }
@@ -192,7 +192,7 @@ private final class Certificates: Sendable {
         }.connect(host: address.host, port: address.port).get()
         var sealer = DatagramSealer(sender: 2)
         let key = sealer.makeKey(before: 1, at: .now())
-        sealer.echoed(1)
+        sealer.recordEcho(1)
         let message = LinkMessage.datagramKey(number: key.number, bytes: key.bytes)
         try await stream.writeAndFlush(FrameCodec(cluster: description, node: id(2)).frame(to: id(1), message))
         try await eventually("the key has come") { try await node.counters.framesReceived > 0 }
@@ -212,7 +212,7 @@ private final class Certificates: Sendable {
             try await Stranger.sendDatagram(plain, to: description.nodes[0].peer)
             var sealer = DatagramSealer(sender: 2)
             _ = sealer.makeKey(before: 1, at: .now())
-            sealer.echoed(1)
+            sealer.recordEcho(1)
             let before = try await first.counters.dropped[.unknownKey] ?? 0
             try await Stranger.sendDatagram(try #require(sealer.seal(plain)), to: description.nodes[0].peer)
             try await eventually("both are counted") {

@@ -32,7 +32,7 @@ import Testing
         try await node.waitForHello(of: peer)
     }
 
-    @Test func smallMessagesGoByDatagramOnceTheyGetThrough() async throws {
+    @Test func smallMessagesUseUDPOnceItIsKnownToWork() async throws {
         try await run(try await loopbackCluster(nodes: 3)) { nodes in
             for from in nodes {
                 for to in nodes where to.node != from.node {
@@ -175,7 +175,7 @@ import Testing
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup.singleton
         var limits = TransportLimits.quick
-        limits.reachableFor = .milliseconds(100)
+        limits.reachabilityTimeout = .milliseconds(100)
         let first = try await RunningNode(description, id(1), on: group.next(), limits: limits)
         let second = try await RunningNode(description, id(2), on: group.next(), limits: limits)
         try await waitForPath(.udp, from: first, to: id(2))
@@ -202,7 +202,7 @@ import Testing
             name: description.name, nodes: description.nodes, shards: description.shards, settings: withoutDatagrams)
         let group = MultiThreadedEventLoopGroup.singleton
         var limits = TransportLimits.quick
-        limits.reachableFor = .milliseconds(100)
+        limits.reachabilityTimeout = .milliseconds(100)
         let first = try await RunningNode(description, id(1), on: group.next(), limits: limits)
         for (settings, path) in [(streamsOnly, PeerStatus.Path.tcp), (description, .udp), (streamsOnly, .tcp)] {
             let second = try await RunningNode(settings, id(2), on: group.next(), limits: limits)

@@ -110,7 +110,7 @@ final class RunningNode: Sendable {
 
     /// Waits for the peer's hello. Until then messages to it are held, and dropped after a second.
     func waitForHello(of peer: NodeID) async throws {
-        try await eventually("\(node) has the hello of \(peer)") { try await on { $0.codec.knowsVersion(of: peer) } }
+        try await eventually("\(node) has the hello of \(peer)") { try await on { $0.codec.hasNegotiatedVersion(of: peer) } }
     }
 
     var counters: TransportCounters { get async throws { try await on { $0.counters } } }
@@ -130,7 +130,7 @@ extension TransportLimits {
         limits.backoffMax = .milliseconds(50)
         limits.streamSilenceMax = .seconds(600)
         limits.inboundSilenceMax = .seconds(600)
-        limits.reachableFor = .seconds(600)
+        limits.reachabilityTimeout = .seconds(600)
         return limits
     }
 }

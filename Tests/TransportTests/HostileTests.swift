@@ -50,7 +50,7 @@ import Testing
     }
 
     /// The node's peer is down, so echoes are the only frames that it sends.
-    @Test func partialFrameRepeatsTheLastEcho() async throws {
+    @Test func partialFrameMakesReceiverResendLastProbeReply() async throws {
         let description = try await loopbackCluster()
         let node = try await RunningNode(description, id(1), on: MultiThreadedEventLoopGroup.singleton.next())
         let peer = FrameCodec(cluster: description, node: id(2))
@@ -67,9 +67,9 @@ import Testing
         let theirs = try await loopbackCluster(nodes: 3)
         let ours = ClusterDescription(name: theirs.name, nodes: theirs.nodes.dropLast(), shards: [], settings: theirs.settings)
         var limits = TransportLimits.quick
-        limits.reachableFor = .milliseconds(200)
+        limits.reachabilityTimeout = .milliseconds(200)
         let node = try await RunningNode(ours, id(1), on: MultiThreadedEventLoopGroup.singleton.next(), limits: limits)
-        try await eventually("the peer is missed") { try await node.status(of: id(2)).ways.isEmpty }
+        try await eventually("the peer is missed") { try await node.status(of: id(2)).workingDirections.isEmpty }
         try await node.on { transport in
             transport.clusterIdentity = 7
             transport.setRemovedNodes([id(3): "node3"], epoch: 5, haveFormerIdentity: false)
@@ -81,7 +81,7 @@ import Testing
         await (try Stranger.connect(to: ours.nodes[0].peer)).write(probe)
         try await eventually("both are refused") { try await node.counters.dropped.values.reduce(0, +) == 2 }
         #expect(try await node.counters.framesSent == 0)
-        #expect(try await node.status(of: id(2)).ways.isEmpty)
+        #expect(try await node.status(of: id(2)).workingDirections.isEmpty)
         try await node.stop()
     }
 
@@ -163,7 +163,7 @@ import Testing
         }
     }
 
-    @Test func aFullQueueDropsAndCounts() async throws {
+    @Test func fullSendQueueDropsAndCountsMessages() async throws {
         var limits = TransportLimits.quick
         limits.queueByteCountMax = 10_000
         // Nobody listens at the peer's port, and the long backoff prevents further attempts to connect.
@@ -172,7 +172,7 @@ import Testing
         let description = try await loopbackCluster()
         let node = try await RunningNode(description, id(1), on: MultiThreadedEventLoopGroup.singleton.next(), limits: limits)
         let hello = FrameCodec(cluster: description, node: id(2)).hello
-        try await node.on { try? $0.codec.heard(hello, from: id(2)) }
+        try await node.on { try? $0.codec.recordHello(hello, from: id(2)) }
         let command = ServiceMessage.queryRefused(token: 1, .busy)
         try await eventually("the queue fills and drops") {
             try await node.on { transport in
@@ -213,7 +213,7 @@ import Testing
         try await first.stop()
     }
 
-    @Test func aFlushThatFindsThePeerGoneCallsNoHandler() async throws {
+    @Test func flushToClosedPeerDoesNotCallCloseHandlerSynchronously() async throws {
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let first = try await RunningNode(description, id(1), on: group.next())
@@ -261,7 +261,7 @@ import Testing
         try await group.shutdownGracefully()
     }
 
-    @Test func limitsFitTheLargestEntry() {
+    @Test func defaultSizeLimitsFitLargestLogEntry() {
         let limits = TransportLimits()
         #expect(limits.messageByteCountMax >= 64 << 20 + 1024)
         #expect(limits.frameByteCountMax >= limits.messageByteCountMax + limits.frameByteCountTarget + 1024)

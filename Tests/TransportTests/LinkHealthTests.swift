@@ -11,16 +11,16 @@ import Testing
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup.singleton
         var limits = TransportLimits.quick
-        limits.reachableFor = .milliseconds(200)
+        limits.reachabilityTimeout = .milliseconds(200)
         var closed = limits
         closed.inboundConnectionsMax = 0
         let first = try await RunningNode(description, id(1), on: group.next(), limits: closed)
         let second = try await RunningNode(description, id(2), on: group.next(), limits: limits)
         try await eventually("the first hears no stream") {
-            try await first.status(of: id(2)).ways == [.datagramsIn, .datagramsOut, .streamOut]
+            try await first.status(of: id(2)).workingDirections == [.datagramsIn, .datagramsOut, .streamOut]
         }
         try await eventually("the second reaches nobody by stream") {
-            try await second.status(of: id(1)).ways == [.datagramsIn, .datagramsOut, .streamIn]
+            try await second.status(of: id(1)).workingDirections == [.datagramsIn, .datagramsOut, .streamIn]
         }
         for node in [first, second] {
             try await eventually("its shards know") { node.inbox.streams.last == [] }
@@ -37,13 +37,13 @@ import Testing
         let start = NIODeadline.uptimeNanoseconds(1_000_000_000)
         let limit = TimeAmount.seconds(2)
         var health = LinkHealth(since: start)
-        #expect(health.passes(.streamIn, at: start + limit, within: limit))
-        health.sign(on: .streamOut, at: start + .seconds(1))
+        #expect(health.isWorking(.streamIn, at: start + limit, within: limit))
+        health.recordActivity(on: .streamOut, at: start + .seconds(1))
         // The peer has not opened a stream to this node yet, as after a start.
         #expect(!health.hasStreams(at: start + .seconds(1), within: limit))
-        health.sign(on: .streamIn, at: start + .seconds(3))
+        health.recordActivity(on: .streamIn, at: start + .seconds(3))
         #expect(health.hasStreams(at: start + .seconds(3), within: limit))
         #expect(!health.hasStreams(at: start + .seconds(4), within: limit))
-        #expect(!health.passes(.datagramsIn, at: start + .seconds(3), within: limit))
+        #expect(!health.isWorking(.datagramsIn, at: start + .seconds(3), within: limit))
     }
 }

@@ -54,7 +54,7 @@ import Testing
         peer.closeFrame(frame, in: &datagram)
         if wasNewer {
             try await node.on { transport in
-                try? transport.codec.heard(hello, from: id(2))
+                try? transport.codec.recordHello(hello, from: id(2))
                 transport.codec.reconnects(to: id(2))
             }
             try await sendOldProbes(to: node, in: description)

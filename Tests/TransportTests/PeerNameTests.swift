@@ -42,7 +42,7 @@ private final class NameServer: Sendable {
         let group = MultiThreadedEventLoopGroup.singleton
         let names = NameServer()
         var limits = TransportLimits.quick
-        limits.reachableFor = .milliseconds(100)
+        limits.reachabilityTimeout = .milliseconds(100)
         limits.lookUpTimeout = .milliseconds(1)
         let first = try await RunningNode(description, id(1), on: group.next(), limits: limits, lookUp: names.lookUp)
         let second = try await RunningNode(description, id(2), on: group.next(), limits: limits)

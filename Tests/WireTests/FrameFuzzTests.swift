@@ -10,7 +10,7 @@ import Testing
         try Fuzzer.run(.frames, rounds: 4) { fuzzer in
             let sender = FrameCodec(cluster: cluster(), node: one)
             let receiver = FrameCodec(cluster: cluster(), node: two)
-            if fuzzer.isTrue(oneIn: 2) { try sender.heard(receiver.hello, from: two) }
+            if fuzzer.isTrue(oneIn: 2) { try sender.recordHello(receiver.hello, from: two) }
             let version = sender.version(for: two)
             var maker = MessageMaker(seed: UInt64(fuzzer.number(0...1 << 40)), version: version)
             for section in maker.sections() {
@@ -44,7 +44,7 @@ import Testing
         var maker = MessageMaker(seed: 1)
         let heartbeat = Heartbeat(
             ballot: maker.ballot(), ballotFirstSlot: .none, chosenUpTo: .none, sentAt: .zero, lease: TimeSpan(nanoseconds: 1 << 60),
-            lastAcknowledged: maker.acknowledgement(), answeredProbe: nil)
+            lastAcknowledged: maker.acknowledgement(), echoedProbe: nil)
         let envelope = Envelope(from: maker.identity(one), to: maker.identity(two), configuration: 1, message: .heartbeat(heartbeat))
         let frame = FrameCodec(cluster: cluster(), node: one).frame(of: [.envelope(envelope, ShardID(rawValue: 1))])
         #expect(throws: WireError.malformed("a lease of \(1 << 60) ns")) {

@@ -59,7 +59,7 @@ import Testing
         }
     }
 
-    @Test func aFrameOfAnotherVersionIsRefusedNamingBoth() {
+    @Test func versionMismatchErrorNamesBothVersions() {
         var frame = sender.frame(of: [.link(.greeting)])
         frame.setInteger(9 as UInt8, at: 4)
         let error = #expect(throws: WireError.self) { try receiver.frame(datagram: frame) }
@@ -87,12 +87,12 @@ import Testing
         #expect(throws: WireError.foreignCluster) { try own.frame(datagram: other.frame(of: [.link(.greeting)])) }
     }
 
-    @Test func aClusterFileInAnotherOrderIsNoticed() {
+    @Test func frameFromNodeWithReorderedClusterFileIsRefused() {
         let reordered = FrameCodec(cluster: cluster(nodes: ["gamma", "beta", "alpha"]), node: one)
         #expect(throws: WireError.misnamedSender(one)) { try receiver.frame(datagram: reordered.frame(of: [.link(.greeting)])) }
     }
 
-    @Test func aNodeThatIsNotInTheFileIsUnknown() {
+    @Test func frameFromUnknownSenderIsRefused() {
         let four = NodeID(rawValue: 4)
         let newcomer = FrameCodec(cluster: cluster(nodes: ["alpha", "beta", "gamma", "delta"]), node: four)
         #expect(throws: WireError.unknownSender(four)) { try receiver.frame(datagram: newcomer.frame(of: [.link(.greeting)])) }
@@ -100,7 +100,7 @@ import Testing
         #expect(throws: WireError.unknownSender(two)) { try receiver.frame(datagram: oneself) }
     }
 
-    @Test func aFrameForAnotherNodeIsMisaddressed() {
+    @Test func frameAddressedToAnotherNodeIsRefused() {
         let three = NodeID(rawValue: 3)
         #expect(throws: WireError.misaddressed(to: three)) { try receiver.frame(datagram: sender.frame(of: [.link(.greeting)], to: three)) }
     }

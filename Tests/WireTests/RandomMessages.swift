@@ -101,7 +101,7 @@ struct MessageMaker {
             .preVoteReply(PreVoteReply(ballot: ballot(), isGranted: coin(), promised: ballot())),
             .prepare(
                 Prepare(
-                    ballot: ballot(), from: slot(), released: coin() ? ballot() : nil,
+                    ballot: ballot(), from: slot(), releasedBallot: coin() ? ballot() : nil,
                     received: version > 3 && coin() ? UInt16(count(4)) : nil)),
             .promise(
                 Promise(ballot: ballot(), chosenUpTo: slot(), part: UInt16(count(4)), parts: UInt16(5 + count(4)), entries: slotted())),
@@ -112,22 +112,22 @@ struct MessageMaker {
             .heartbeat(
                 Heartbeat(
                     ballot: ballot(), ballotFirstSlot: slot(), chosenUpTo: chosen, sentAt: instant(), lease: lease,
-                    lastAcknowledged: acknowledgement(), answeredProbe: coin() ? instant() : nil,
-                    quiescenceOffer: version > 3 && coin() ? GroupTicket(process: word(), number: UInt16(count(1023))) : nil,
-                    storedByAll: version > 3 && coin() ? slot() : nil, horizon: version > 3 ? chosen.advanced(by: count(4096)) : .none)),
+                    lastAcknowledged: acknowledgement(), echoedProbe: coin() ? instant() : nil,
+                    quiescenceOffer: version > 3 && coin() ? HeartbeatGroupID(process: word(), number: UInt16(count(1023))) : nil,
+                    storedByAllUpTo: version > 3 && coin() ? slot() : nil, horizon: version > 3 ? chosen.advanced(by: count(4096)) : .none)),
             .heartbeatReply(
                 HeartbeatReply(
                     ballot: ballot(), sentAt: instant(), acknowledgement: acknowledgement(), chosenUpTo: slot(), appliedUpTo: slot(),
-                    probe: instant(), hasFreeSpace: coin(), supportedLevel: level(), reach: version > 3 ? UInt8(count(9)) : 0,
+                    probe: instant(), hasFreeSpace: coin(), supportedLevel: level(), connectedVoterCount: version > 3 ? UInt8(count(9)) : 0,
                     isQuiescent: version > 3 && coin(), storedUpTo: version > 3 && coin() ? slot() : nil,
                     syncTime: version > 3 ? .milliseconds(Int64(count(9000))) : nil)),
-            .fetch(Fetch(from: slot(), through: slot(), runs: version > 3 ? UInt16(count(9)) : 1)),
+            .fetch(Fetch(from: slot(), through: slot(), messageCount: version > 3 ? UInt16(count(9)) : 1)),
             .chosenEntries(
                 ChosenEntries(
-                    first: slot(), entries: entries(), chosenUpTo: slot(), compactedUpTo: slot(), isFollowed: version > 3 && coin())),
+                    first: slot(), entries: entries(), chosenUpTo: slot(), compactedUpTo: slot(), hasMoreMessages: version > 3 && coin())),
             .handover(Handover(ballot: ballot())),
-            .mark(Mark(ballot: ballot(), upTo: slot(), holders: members().map(\.node))),
-            .readGrant(ReadGrant(ballot: ballot(), probe: instant(), lease: lease, needs: slot())),
+            .mark(Mark(ballot: ballot(), upTo: slot(), leaseHolders: members().map(\.node))),
+            .readGrant(ReadGrant(ballot: ballot(), probe: instant(), lease: lease, requiredSlot: slot())),
         ]
     }
 
@@ -168,7 +168,7 @@ struct MessageMaker {
     mutating func nodeMessages() -> [Section] {
         let heartbeat = NodeHeartbeat(
             sentAt: processTime(), lease: .milliseconds(Int64(count(999))), groups: GroupSet(bytes: bytes(9)),
-            answeredProbe: coin() ? processTime() : nil)
+            echoedProbe: coin() ? processTime() : nil)
         let reply = NodeHeartbeatReply(sentAt: processTime(), groups: GroupSet(bytes: bytes(9)), probe: processTime())
         return [.node(.heartbeat(heartbeat)), .node(.reply(reply))]
     }
@@ -189,7 +189,7 @@ struct MessageMaker {
         ]
         let publication = Publication(channel: bytes(9), payload: bytes(40), isSharded: coin())
         return envelopes + services().map { .service($0, shard) } + links.map { .link($0) } + nodeMessages()
-            + [Broadcast.published(publication), .script(bytes(40)), .scriptsForgotten, .scriptsKilled, .pubSub(publication.payload)].map {
+            + [Broadcast.published(publication), .script(bytes(40)), .scriptsFlushed, .scriptsKilled, .pubSub(publication.payload)].map {
                 .broadcast($0)
             }
     }

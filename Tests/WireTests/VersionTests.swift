@@ -14,8 +14,8 @@ import Testing
 
     /// Exchanges hello messages, as probes do in both directions.
     private func greet() throws {
-        try sender.heard(receiver.hello, from: two)
-        try receiver.heard(sender.hello, from: one)
+        try sender.recordHello(receiver.hello, from: two)
+        try receiver.recordHello(sender.hello, from: one)
     }
 
     @Test(arguments: 1...20 as ClosedRange<UInt64>) func everyMessageRoundTripsInTheNewestVersion(seed: UInt64) throws {
@@ -41,12 +41,12 @@ import Testing
                 .heartbeat(
                     Heartbeat(
                         ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: Slot(5), sentAt: .zero, lease: .zero, lastAcknowledged: .none,
-                        answeredProbe: probe, horizon: horizon)))
+                        echoedProbe: probe, horizon: horizon)))
         }
         let grants = NodeReadGrants(lease: .milliseconds(200), groups: GroupSet(bytes: [1]))
         let ofNode = NodeHeartbeat(
-            sentAt: maker.processTime(), lease: .zero, groups: GroupSet(bytes: [3]), answeredProbe: nil, readGrants: grants)
-        let whole = [section(.handover(Handover(ballot: ballot, holders: [one, two]))), .node(.heartbeat(ofNode))]
+            sentAt: maker.processTime(), lease: .zero, groups: GroupSet(bytes: [3]), echoedProbe: nil, readGrants: grants)
+        let whole = [section(.handover(Handover(ballot: ballot, leaseHolders: [one, two]))), .node(.heartbeat(ofNode))]
         #expect(try receiver.sections(in: sender.frame(of: whole)) == whole)
         let marked = heartbeat(probe: .zero, horizon: Slot(6))
         #expect(try receiver.sections(in: sender.frame(of: [marked])) == [isNewest ? marked : heartbeat(probe: nil, horizon: Slot(5))])
@@ -67,24 +67,24 @@ import Testing
 
     @Test func firstVersionIsUsedUntilThePeersHelloArrives() throws {
         #expect(version(of: sender.frame(of: [])) == 3)
-        try sender.heard(receiver.hello, from: two)
+        try sender.recordHello(receiver.hello, from: two)
         #expect(version(of: sender.frame(of: [])) == 5)
         sender.reconnects(to: two)
         #expect(version(of: sender.frame(of: [])) == 3)
     }
 
     @Test func peerOfTheLastReleaseGetsTheNewestVersion() throws {
-        try sender.heard(FrameCodec(cluster: cluster(), node: two, supportedLevel: .floor).hello, from: two)
+        try sender.recordHello(FrameCodec(cluster: cluster(), node: two, supportedLevel: .floor).hello, from: two)
         #expect(version(of: sender.frame(of: [])) == 5)
     }
 
-    @Test(arguments: 1..<FeatureLevel.floor.rawValue) func helloBelowTheFloorIsRefused(number: UInt16) throws {
+    @Test(arguments: 1..<FeatureLevel.floor.rawValue) func helloFromUnsupportedOldReleaseIsRefused(number: UInt16) throws {
         let level = FeatureLevel(rawValue: number)
         let old = FrameCodec(cluster: cluster(), node: one, supportedLevel: level)
         let greeting = try receiver.frame(
             datagram: old.frame(of: [.link(.greeting), .link(.probe(number: 1, hello: old.hello, padding: 0))]))
         #expect(throws: WireError.oldRelease(one, level)) { try receiver.checkSender(of: greeting) }
-        #expect(throws: WireError.oldRelease(one, level)) { try receiver.heard(old.hello, from: one) }
+        #expect(throws: WireError.oldRelease(one, level)) { try receiver.recordHello(old.hello, from: one) }
         #expect(throws: WireError.noHello(one)) { try receiver.checkHello(before: greeting) }
     }
 
@@ -110,15 +110,15 @@ import Testing
 
     /// A process that has just started knows neither the sender's release nor its shards.
     @Test(arguments: [false, true]) func messagesAreRefusedBeforeAHello(isNewest: Bool) throws {
-        if isNewest { try sender.heard(receiver.hello, from: two) }
+        if isNewest { try sender.recordHello(receiver.hello, from: two) }
         let frame = try receiver.frame(datagram: sender.frame(of: []))
         #expect(throws: WireError.noHello(one)) { try receiver.checkHello(before: frame) }
-        try receiver.heard(sender.hello, from: one)
+        try receiver.recordHello(sender.hello, from: one)
         receiver.reconnects(to: one)
         try receiver.checkHello(before: frame)
     }
 
-    @Test func senderOfTheFirstVersionCountsAsSupportingTheFloor() throws {
+    @Test func firstVersionFrameImpliesMinimumFeatureLevel() throws {
         func request(_ level: FeatureLevel) -> Section {
             .service(.snapshotWanted(SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: level.rawValue)), ShardID(rawValue: 1))
         }
@@ -128,7 +128,7 @@ import Testing
     @Test func aHelloOfAnotherClusterIsRefused() throws {
         receiver.clusterIdentity = 7
         sender.clusterIdentity = 8
-        #expect(throws: WireError.foreignCluster) { try receiver.heard(sender.hello, from: one) }
+        #expect(throws: WireError.foreignCluster) { try receiver.recordHello(sender.hello, from: one) }
         // A node that does not know yet that its cluster is bootstrapped may still take part in it.
         sender.clusterIdentity = 0
         try greet()
@@ -137,58 +137,58 @@ import Testing
         #expect(throws: WireError.foreignCluster) { try receiver.frame(datagram: sender.frame(of: [])) }
     }
 
-    @Test func mapIdentitySeparatesClustersIfClusterIdentityIsUnknown() throws {
+    @Test func differentMapIdentityIsRefusedIfClusterIdentityIsUnknown() throws {
         (receiver.clusterIdentity, receiver.mapIdentity) = (7, 1)
         try greet()
         sender.mapIdentity = 2
-        #expect(throws: WireError.foreignCluster) { try receiver.heard(sender.hello, from: one) }
-        #expect(throws: WireError.foreignCluster) { try sender.heard(receiver.hello, from: two) }
+        #expect(throws: WireError.foreignCluster) { try receiver.recordHello(sender.hello, from: one) }
+        #expect(throws: WireError.foreignCluster) { try sender.recordHello(receiver.hello, from: two) }
         // The same cluster has begun a new map.
         sender.clusterIdentity = 7
         try greet()
     }
 
     /// A directory of release 0.7.0 has no identity.
-    @Test func mapGenesisSeparatesClustersIfANodeLacksTheIdentity() throws {
+    @Test func differentMapGenesisIsRefusedIfANodeLacksMapIdentity() throws {
         (receiver.mapIdentity, receiver.mapGenesis, sender.mapGenesis) = (1, 5, 6)
-        #expect(throws: WireError.foreignCluster) { try receiver.heard(sender.hello, from: one) }
-        #expect(throws: WireError.foreignCluster) { try sender.heard(receiver.hello, from: two) }
+        #expect(throws: WireError.foreignCluster) { try receiver.recordHello(sender.hello, from: one) }
+        #expect(throws: WireError.foreignCluster) { try sender.recordHello(receiver.hello, from: two) }
         sender.mapIdentity = 1
         try greet()
     }
 
-    @Test func peerIsUnconfirmedUntilThisNodeKnowsTheIdentity() throws {
+    @Test func peerIsUnconfirmedUntilMapIdentityIsKnownLocally() throws {
         (receiver.clusterIdentity, sender.mapIdentity) = (7, 1)
         try greet()
-        #expect(receiver.isUnconfirmed(one) && !sender.isUnconfirmed(two))
+        #expect(receiver.mayBeOfOtherCluster(one) && !sender.mayBeOfOtherCluster(two))
         receiver.mapIdentity = 1
-        #expect(!receiver.isUnconfirmed(one))
+        #expect(!receiver.mayBeOfOtherCluster(one))
     }
 
-    @Test func aRefusedHelloLeavesThePeerAsItWas() throws {
+    @Test func refusedHelloDoesNotChangeNegotiatedPeerState() throws {
         receiver.clusterIdentity = 7
         try greet()
         let namesake = FrameCodec(cluster: cluster(), node: one)
         namesake.clusterIdentity = 8
         let greeting = namesake.frame(of: [.link(.greeting), .link(.probe(number: 1, hello: namesake.hello, padding: 0))])
         #expect(throws: WireError.foreignCluster) { try receiver.checkSender(of: receiver.frame(datagram: greeting)) }
-        #expect(throws: WireError.foreignCluster) { try receiver.heard(namesake.hello, from: one) }
+        #expect(throws: WireError.foreignCluster) { try receiver.recordHello(namesake.hello, from: one) }
         let old = FrameCodec(cluster: cluster(), node: one, supportedLevel: FeatureLevel(rawValue: 6))
-        #expect(throws: WireError.oldRelease(one, FeatureLevel(rawValue: 6))) { try receiver.heard(old.hello, from: one) }
+        #expect(throws: WireError.oldRelease(one, FeatureLevel(rawValue: 6))) { try receiver.recordHello(old.hello, from: one) }
         #expect(receiver.version(for: one) == WireVersion.newest)
         try receiver.checkHello(before: receiver.frame(datagram: sender.frame(of: [])))
     }
 
     @Test func aHelloFromAnotherClusterFileIsRefused() {
         let other = FrameCodec(cluster: cluster(shards: ["low: a..m"]), node: one)
-        #expect(throws: WireError.foreignCluster) { try receiver.heard(other.hello, from: one) }
+        #expect(throws: WireError.foreignCluster) { try receiver.recordHello(other.hello, from: one) }
         let reordered = FrameCodec(cluster: cluster(nodes: ["gamma", "beta", "alpha"]), node: one)
-        #expect(throws: WireError.misnamedSender(one)) { try receiver.heard(reordered.hello, from: one) }
+        #expect(throws: WireError.misnamedSender(one)) { try receiver.recordHello(reordered.hello, from: one) }
     }
 
     @Test func version5HeaderMatchesTheGoldenBytes() throws {
         sender.clusterIdentity = 0x0102_0304_0506_0708
-        try sender.heard(receiver.hello, from: two)
+        try sender.recordHello(receiver.hello, from: two)
         let frame = sender.frame(of: [.link(.echo(number: 7))])
         let digits = frame.readableBytesView.map { String(UInt16($0) | 0x100, radix: 16).suffix(2) }.joined()
         // Magic, version, flags, sender, receiver, length; then cluster, checksum, and an echo.

@@ -88,10 +88,10 @@ final class Replica {
         requestTimeout = settings.cluster.requestTimeout
         limits = settings.limits
         proposals = ProposalQueue(waitQueue: ProposalWaitQueue(timing: timing, procedureTimeout: settings.cluster.procedureTimeout))
-        longCommandPacing = LongCommandPacing(usualWork: limits.longCommandStepWorkUnitsMax)
+        longCommandPacing = LongCommandPacing(usualWork: limits.workUnitsPerStepMax)
         log = ReplicaLog(
             ledger, recovered: recovered, tailSlots: limits.logSlotsKeptForCatchUp, bytesPerLedgerReadMax: group.settings.messageBytesMax)
-        chosenEntryBuffer = ChosenEntryBuffer(givenToTableUpTo: group.handedUpTo)
+        chosenEntryBuffer = ChosenEntryBuffer(givenToTableUpTo: group.queuedForApplyUpTo)
         expiry = KeyExpiry(
             node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing, readLease: readLease)
         proposals.refreshTimeInCommand = { [unowned expiry] in expiry.refreshGroupClockTime(of: &$0) }
@@ -124,13 +124,13 @@ final class Replica {
     var isServedKeyRangeUnknown: Bool { startsWithUnknownKeyRange && status.firstLevel >= .v7 && !table.knowsServedKeyRange }
 
     /// Whether the group has reached the oldest supported feature level, and knows its key range. Its leader proposes both by itself.
-    var takesCommands: Bool { status.level >= .floor && !isServedKeyRangeUnknown }
+    var acceptsCommands: Bool { status.level >= .floor && !isServedKeyRangeUnknown }
 
     /// Whether this replica applies the log to a table of keys. Witnesses and non-members do not.
     var hasTable: Bool { status.isMember && !isWitness }
 
     /// The voters whose table hashes are compared. Witnesses are left out, since they have no table.
-    var votersWithTables: TableHashVoters? { group.configuration.map { TableHashVoters($0.members.filter { !$0.isWitness }) } }
+    var votersWithTables: VoterSet? { group.configuration.map { VoterSet($0.members.filter { !$0.isWitness }) } }
 
     // MARK: Peers' messages, settings and leases
 
@@ -178,8 +178,8 @@ final class Replica {
     /// or its clock, and before any message is sent. Otherwise another loop could still use a lease that a sent message has given up.
     private func publishLeaseToOtherEventLoops() {
         var terms: ReadLease.Terms?
-        let hasTime = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.canJudgeExpiryForReads
-        if !isClosed, status.readsUnder != nil, hasTime, takesCommands, let endsAt = groupReadStatus.leaseEnd {
+        let hasTime = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.knowsTimeForReads
+        if !isClosed, status.readBallot != nil, hasTime, acceptsCommands, let endsAt = groupReadStatus.leaseEnd {
             terms = ReadLease.Terms(
                 endsAt: endsAt, chosenUpTo: status.chosenUpTo, lastPossiblyChosenSlot: status.horizon, featureLevel: status.level,
                 groupClockOffset: expiry.clockOffsetFromMonotonic,
@@ -210,7 +210,7 @@ final class Replica {
         // Ignore a retry of a command in flight: the first copy's outcome answers both. Otherwise, at a leader that can't reach its
         // followers, retries would use up the limited window of slots that are not chosen yet.
         if sessionOrder.isInFlight(sequence, of: session) { return }
-        guard sessionOrder.mayPropose(after: previous, in: session), takesCommands else { return refuse(.notLeader(nil)) }
+        guard sessionOrder.mayPropose(after: previous, in: session), acceptsCommands else { return refuse(.notLeader(nil)) }
         guard hasProposalCapacity else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
         extendLeaseForLargeCommand(byteCount: command.count)
@@ -230,7 +230,7 @@ final class Replica {
 
     /// Asks the followers for a longer lease if the command is so large that replicating it could outlast the usual lease.
     func extendLeaseForLargeCommand(byteCount: Int) {
-        guard byteCount >= Settings.longEntryBytes else { return }
+        guard byteCount >= Settings.largeEntryBytesMin else { return }
         step(.longCommandAnnounced(byteCount: byteCount))
         network.flush()
     }
@@ -261,7 +261,7 @@ final class Replica {
         guard proposals.hasProposableCommand else { return }
         if status.leads == nil { return refuse(proposals.removeAll()) }
         let isNear = isQuorumLatencyLow
-        guard !status.hasOpenProposals || !isNear else { return }
+        guard !status.hasUnchosenProposals || !isNear else { return }
         let commands = proposals.takeBatch(
             atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.nearbyQuorumBatchSizeMax : .max,
             byteCapacity: status.proposalByteCapacity)
@@ -278,9 +278,9 @@ final class Replica {
         let (heard, needed): ([NodeID], Int) = group.accessWithoutCopying {
             ($0.followers(heardSince: now - $0.settings.electionTimeout * 2), $0.otherVotesNeeded)
         }
-        let holders = group.accessWithoutCopying { $0.holders }
+        let leaseHolders = group.accessWithoutCopying { $0.leaseHolders }
         return proposalPacing.hasNearbyPeers(heard, atLeast: needed)
-            && proposalPacing.hasNearbyPeers(holders, atLeast: holders.count)
+            && proposalPacing.hasNearbyPeers(leaseHolders, atLeast: leaseHolders.count)
     }
 
     /// Whether each follower that answers has a short round trip. Every entry travels to all of them.
@@ -303,7 +303,7 @@ final class Replica {
     // MARK: What reads need to know
 
     /// Whether this replica is a follower that was granted a read lease. This does not check whether the lease has run out.
-    var isReadLeaseHolder: Bool { status.readsUnder != nil && status.leads == nil }
+    var isReadLeaseHolder: Bool { status.readBallot != nil && status.leads == nil }
 
     /// The table for linearizable reads that bypass the read queue and run on the caller's thread. Nil unless the last published lease
     /// still holds. An idle group publishes a renewed lease only when a read next goes through the queue.
@@ -333,7 +333,7 @@ final class Replica {
     }
 
     var isWithinStalenessBound: Bool {
-        takesCommands && groupReadStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
+        acceptsCommands && groupReadStatus.staleness(at: timing.now).map { $0 <= localReadStalenessMax } ?? false
     }
 
     // MARK: Events from the ledger and the table
@@ -349,7 +349,7 @@ final class Replica {
             // The requested entries are gone although this replica has not compacted them. So the ledger has dropped them to keep the log
             // within its size limit. Tell the operator.
             if rows.entries.isEmpty, request.from > log.compactedUpTo, rows.compactedUpTo >= request.from {
-                requestsForShardServer.append(.reportNotice(.logTooLarge(for: request.peer, needs: request.from)))
+                requestsForShardServer.append(.reportNotice(.logTooLarge(for: request.peer, requiredSlot: request.from)))
             }
             step(.ledgerRead(request, rows))
         case .entriesApplied(let slot, let commands): handleAppliedCommands(commands, upTo: slot)
@@ -376,7 +376,7 @@ final class Replica {
             .noDiskSpaceForSnapshot,
             .snapshotReadyToSend, .snapshotChunkRead,
             .snapshotBytesStored,
-            .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .tableBatchOutgrewDisk, .fileDamaged:
+            .snapshotRefused, .tableJobDone, .tableWriteBlockedByReader, .tableBatchExceedsFreeSpace, .fileDamaged:
             break
         }
     }
@@ -422,7 +422,7 @@ final class Replica {
     }
 
     func endEventLoopIteration() {
-        reads.retryStrandedReads()
+        reads.retryReadsThatMayWaitForever()
         if let ballot = status.leads, status.level >= .floor, longCommandPacing.tableNeedsNextStep,
             longCommandPacing.reserveStepIfDue(under: ballot, behind: proposals, roundTripIfDistant: roundTripIfQuorumIsDistant)
         {
@@ -430,17 +430,17 @@ final class Replica {
         }
         if let ballot = status.leads, status.level >= .floor {
             expiry.tick(under: ballot, roundTripIfDistant: roundTripIfQuorumIsDistant) {
-                group.configuration.map { TableHashVoters($0.members) }
+                group.configuration.map { VoterSet($0.members) }
             }
             publishLeaseToOtherEventLoops()
         }
         if !log.isCommitting { proposeQueuedCommands() }
         if timing.now >= status.deadline {
             checkForMachinePause()
-            if status.owesChosenIndex {
-                group.stretchChosenDelay(waitingLedgers: electionGate.limiter.replicasWithUnsavedChosenIndex.replicaCount)
+            if status.hasUnsavedChosenIndex {
+                group.scaleChosenIndexWriteDelay(waitingLedgers: electionGate.limiter.replicasWithUnsavedChosenIndex.replicaCount)
             }
-            step(.ticked(random: timing.random(), mayCampaign: mayCampaign, isCrowded: nodeHasManyHeartbeatingLeaders))
+            step(.ticked(random: timing.random(), mayCampaign: mayCampaign, hasManyActiveLeaders: nodeHasManyHeartbeatingLeaders))
         }
         reads.advanceReadyPipelines()
         if chosenEntryBuffer.isFlushDue(at: timing.now) || status.hasApplyBacklog { giveChosenEntriesToTable() }
@@ -460,7 +460,7 @@ final class Replica {
         guard count != handledMachinePauseCount else { return }
         handledMachinePauseCount = count
         expiry.handleMachinePause()
-        step(.pauseNoticed)
+        step(.machinePauseDetected)
     }
 
     /// Gives one input to the Paxos group, and carries out its output. Returns the resulting notices, such as an election or a refusal.
@@ -474,7 +474,7 @@ final class Replica {
         electionGate.recordStatusChange(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
-        readHorizon.update(status) { slot in group.accessWithoutCopying { $0.openEntries(after: slot) } }
+        readHorizon.update(status) { slot in group.accessWithoutCopying { $0.unchosenEntries(after: slot) } }
         cachedGroupReadStatus = nil
         publishLeaseToOtherEventLoops()
         if hasLostBallot { refuse(proposals.removeAll()) }
@@ -485,7 +485,7 @@ final class Replica {
         }
         for envelope in output.messages { network.send(expiry.addingClockReading(to: envelope), shard: shard.id) }
         if !output.apply.isEmpty { chosenEntryBuffer.add(output.apply, at: timing.now) }
-        if status.isTableAwaited { giveChosenEntriesToTable() }
+        if status.mayClientsAwaitApply { giveChosenEntriesToTable() }
         for request in output.reads { serveLogRequest(request) }
         if let need = output.snapshotWanted { requestsForShardServer.append(.fetchSnapshot(need)) }
         for notice in output.notices { handleNotice(notice) }
@@ -498,7 +498,7 @@ final class Replica {
         switch notice {
         case .handsOver:
             electionGate.limiter.recordHandover(
-                at: timing.now, backoff: leases.timeoutBackoffFactor, isStarving: leases.starvationBackoffFactor > 1)
+                at: timing.now, backoff: leases.timeoutBackoffFactor, isStarvedOfCPU: leases.starvationBackoffFactor > 1)
         case .leads(let ballot), .follows(_, let ballot):
             recentElections.record(ballot, configuration: group.configuration?.number, at: timing.now)
         default: break

@@ -17,7 +17,7 @@ package final class ShardServer: CommandExecutor {
     package private(set) var settings: Settings
     private let replica: Replica
     private let shardClient: any ClientPort
-    private let loopback: Loopback
+    private let messageTransport: ServiceMessageRouter
     private let timing: any TimingPort
     private var timer = WakeTimer()
     private var applyHistory = ApplyHistory()
@@ -55,33 +55,36 @@ package final class ShardServer: CommandExecutor {
         procedurePort = procedures
         self.settings = settings
         self.timing = timing
-        let loopback = Loopback(localNode: settings.localNode, shard: settings.shard.id, network: network, timing: timing)
-        self.loopback = loopback
+        let messageTransport = ServiceMessageRouter(
+            localNode: settings.localNode, shard: settings.shard.id, network: network, timing: timing)
+        self.messageTransport = messageTransport
         var groupSettings = settings.paxosSettings
         groupSettings.reads = settings.cluster.reads
-        if settings.cluster.stalenessMax < Self.idleModeStalenessBoundMin { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
+        if settings.cluster.stalenessMax < Self.idleModeStalenessBoundMin { groupSettings.idleThreshold = TimeSpan(nanoseconds: .max) }
         replica = Replica(
             Group(
                 state: recovered, appliedUpTo: appliedUpTo, rolledUpTo: rolledUpTo, firstMembers: settings.bootstrapMembers,
                 otherNodes: settings.nodesWithoutReplica, preferredLeader: settings.shard.preferredLeader, settings: groupSettings,
-                ticket: leases?.registerForSharedHeartbeats(ofShard: ordinal), random: timing.random(),
+                heartbeatID: leases?.registerForSharedHeartbeats(ofShard: ordinal), random: timing.random(),
                 earlierProcessesEndedBy: earlierProcessesEndedBy,
                 at: timing.now),
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))
-        shardClient = makeClient(settings, timing) { loopback.send($0, to: $1) }
+        shardClient = makeClient(settings, timing) { messageTransport.send($0, to: $1) }
         let publisher = KeyChangePublisher(
-            replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
+            replica, stalenessMax: settings.cluster.stalenessMax, table: table, messageTransport: messageTransport)
         keyChangeReporting = KeyChangeReporting(publisher, replica, shardClient: shardClient, timing: timing)
-        tableHashExchange = TableHashExchange(replica, table: table, localClientPort: shardClient, messageTransport: loopback)
-        self.snapshotExchange = SnapshotExchange(replica, peers: settings.peers, snapshotStorage: snapshots, messageTransport: loopback)
+        tableHashExchange = TableHashExchange(replica, table: table, localClientPort: shardClient, messageTransport: messageTransport)
+        self.snapshotExchange = SnapshotExchange(
+            replica, peers: settings.peers, snapshotStorage: snapshots, messageTransport: messageTransport)
         backupRequests = BackupRequests(shardName: settings.shard.name, replica, self.snapshotExchange)
         transactionRecovery = TransactionRecovery(
             ownShardName: settings.shard.name, timing: timing, procedureTimeout: settings.cluster.procedureTimeout)
-        clientProposals = ClientProposals(settings, replica, transactionRecovery, procedures: procedures, table: table, loopback: loopback)
+        clientProposals = ClientProposals(
+            settings, replica, transactionRecovery, procedures: procedures, table: table, messageTransport: messageTransport)
         clientQueries = ClientQueries(
             settings, replica, transactionRecovery, backupRequests, keyChangeReporting, localClientPort: shardClient,
-            messageTransport: loopback)
+            messageTransport: messageTransport)
         operatorTasks = OperatorTasks(
             shard: settings.shard.name, replica, tableHashExchange, backupRequests, transactionRecovery, keyChangeReporting,
             shardClient: shardClient,
@@ -159,7 +162,7 @@ package final class ShardServer: CommandExecutor {
         guard settings.cluster.replacement == .automatic, case .introduction(let message) = envelope.message else { return }
         switch LostMemberReplacement.requiredAction(after: message, in: envelope, replica.group) {
         case .replaceLostMember(let node)?: step(.replacementWanted(node))
-        case .recreateInLostMembersRole(let isWitness)?: onEvent(.needsRole(isWitness: isWitness))
+        case .recreateInLostMembersRole(let isWitness)?: onEvent(.needsRecreationInRole(isWitness: isWitness))
         case .retireOwnDataDirectory?: onEvent(.replaced)
         case nil: break
         }
@@ -219,7 +222,7 @@ package final class ShardServer: CommandExecutor {
         case .tableHash(let slot, let hash, let isCopy):
             tableHashExchange.received(
                 TableHash(slot: Slot(slot), value: hash, isFromUnverifiedSnapshot: isCopy), from: node, report: reportProblem)
-        case .rowsHashWanted(let slot): tableHashExchange.hashRows(at: Slot(slot), for: node)
+        case .rowsHashWanted(let slot): tableHashExchange.requestRowsHash(at: Slot(slot), for: node)
         }
     }
 
@@ -244,7 +247,7 @@ package final class ShardServer: CommandExecutor {
             clientQueries.openTransactionsChanged()
             clientProposals.procedureScheduler?.locksWereReleased()
         case .tableWriteBlockedByReader: clientProposals.procedureScheduler?.interruptRunThatBlocksTable()
-        case .tableBatchOutgrewDisk(let slot): onEvent(.batchOutgrewDisk(after: slot))
+        case .tableBatchExceedsFreeSpace(let slot): onEvent(.batchExceedsFreeSpace(after: slot))
         case .fileDamaged(let reason): onEvent(.fileDamaged(reason: reason))
         case .entriesApplied(let slot, _): keyChangeReporting.recordApplied(upTo: slot)
         case .periodicTableHashReady(let hash): tableHashExchange.tableWasHashed(hash)
@@ -309,14 +312,14 @@ package final class ShardServer: CommandExecutor {
         guard shardClient.featureLevel < replica.status.level else { return }
         shardClient.raiseFeatureLevel(to: replica.status.level)
         guard replica.status.leads != nil else { return }
-        for node in settings.nodesWithoutReplica { loopback.send(.level(replica.status.level.rawValue), to: node) }
+        for node in settings.nodesWithoutReplica { messageTransport.send(.level(replica.status.level.rawValue), to: node) }
     }
 
     private func handleReplicaRequests() {
         for request in replica.takeRequestsForShardServer() {
             switch request {
             case .reportNotice(let notice):
-                if case .leads = notice { for node in settings.nodesWithoutReplica { loopback.send(.leads, to: node) } }
+                if case .leads = notice { for node in settings.nodesWithoutReplica { messageTransport.send(.leads, to: node) } }
                 if case .logTooLarge(let node, _) = notice { snapshotExchange.recordPeerBehindTruncatedLog(node) }
                 if !lostMemberReplacement.suppressIfRepeated(notice) { onEvent(.notice(notice)) }
             case .fetchSnapshot(let need): snapshotExchange.startFetch(need)
@@ -332,7 +335,7 @@ package final class ShardServer: CommandExecutor {
     /// Delivers the messages that `shardClient` and this node's own replica have sent each other. They are queued so that neither is called
     /// while it is still handling other input.
     private func deliverLocalMessages() {
-        while let message = loopback.takeNextMessage() { received(message, from: settings.localNode) }
+        while let message = messageTransport.takeNextMessage() { received(message, from: settings.localNode) }
     }
 
     private func armTimer() {
@@ -375,7 +378,7 @@ package final class ShardServer: CommandExecutor {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
         publishFeatureLevel()
         if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader {
-            replica.reads.startLocal(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
+            replica.reads.startLocal(query, waitsForLocks: !query.isFromClient) { [weak self] reply in
                 // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader
                 // puts the read into the log, where it queues for the locks like a write.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
@@ -386,7 +389,7 @@ package final class ShardServer: CommandExecutor {
         }
         // Once a full batch of requests is queued for this node's replica, deliver it. The table's thread can then read while the event
         // loop takes further requests.
-        if loopback.queuedMessageCount >= ReadQueue.queriesPerTableBatch, !isHandlingInput { deliverLocalMessages() }
+        if messageTransport.queuedMessageCount >= ReadQueue.queriesPerTableBatch, !isHandlingInput { deliverLocalMessages() }
         // The end of the iteration sets the timer for the command's timeout, which is needed even if the command could not be sent.
         timing.scheduleEndOfIteration()
     }
@@ -421,7 +424,7 @@ package final class ShardServer: CommandExecutor {
                 of: max(point.readTime.groupClockMilliseconds, replica.readHorizon.latestEntryTimeMilliseconds))
             return try? read.run(rows, machine, time).outcome
         }
-        return outcome == ScriptRead.needsEntry ? nil : outcome
+        return outcome == ScriptRead.needsLogEntry ? nil : outcome
     }
 
     private func makeScriptRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {
@@ -471,7 +474,7 @@ package final class ShardServer: CommandExecutor {
                 if isLocal { keyChangeReporting.turnReportingOnOrOff() }
                 execute(command, isLocal: isLocal, completion: completion)
             }, executorOfShard: { [unowned self] in executorOfOtherShard($0) },
-            groupClockMilliseconds: { [unowned self] in replica.expiry.groupTimeMinusSetback ?? 0 },
+            groupClockMilliseconds: { [unowned self] in replica.expiry.expiryClockTime ?? 0 },
             // Once keys have moved, wake all clients in commands such as `BLPOP`, so that they retry at the new shard. No write to those
             // keys will wake them here.
             onKeysHandedOver: { [weak self] in self?.clientQueries.blockedClients?.keysChanged(nil) },
@@ -530,7 +533,7 @@ package final class ShardServer: CommandExecutor {
             pendingLocalReads: replica.reads.queue.localCallerCompletions.count,
             commandsAwaitingFeatureLevel: shardClient.commandsAwaitingFeatureLevel,
             leaderHandoverWaiters: operatorTasks.handoverWaiterCount, snapshotRequests: snapshotExchange.pendingRequestCount,
-            loopbackMessages: loopback.queuedMessageCount,
+            loopbackMessages: messageTransport.queuedMessageCount,
             paxosQueueLengths: replica.group.load)
     }
 }

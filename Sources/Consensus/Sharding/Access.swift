@@ -3,13 +3,13 @@ package struct EncryptionSettings: Hashable, Sendable {
     /// The folder with the certificates, as the cluster file names it.
     package let folder: String
     /// Whether unencrypted connections are accepted too. This lets a running cluster migrate to TLS node by node.
-    package let acceptsPlain: Bool
+    package let acceptsPlaintext: Bool
     /// Whether clients have to present a certificate from the cluster's certificate authority.
     package let clientsNeedCertificates: Bool
 
-    package init(folder: String, acceptsPlain: Bool, clientsNeedCertificates: Bool) {
+    package init(folder: String, acceptsPlaintext: Bool, clientsNeedCertificates: Bool) {
         self.folder = folder
-        self.acceptsPlain = acceptsPlain
+        self.acceptsPlaintext = acceptsPlaintext
         self.clientsNeedCertificates = clientsNeedCertificates
     }
 }

@@ -2,22 +2,22 @@ extension ClusterDescription {
     /// Whether switching to `next` needs a restart. A running node reloads nodes, shards, addresses, families, `reads`, `replace` and
     /// users, but no other setting.
     package func needsRestart(for next: ClusterDescription) -> Bool {
-        settings.reloading(next.settings) != next.settings || encryption != next.encryption
+        settings.withReloadableSettings(next.settings) != next.settings || encryption != next.encryption
     }
 
     /// This description, but with the access settings of `running`, and with its other settings that change only on a restart.
     package func withSettings(of running: ClusterDescription) -> ClusterDescription {
-        let kept = running.settings.reloading(settings)
-        return ClusterDescription(name: name, nodes: nodes, shards: shards + removedShards, settings: kept).withAccess(of: running)
+        let kept = running.settings.withReloadableSettings(settings)
+        return ClusterDescription(name: name, nodes: nodes, shards: shards + removedShards, settings: kept).withAccessSettings(of: running)
     }
 
-    package func withAccess(of other: ClusterDescription) -> ClusterDescription {
+    package func withAccessSettings(of other: ClusterDescription) -> ClusterDescription {
         ClusterDescription(
             name: name, nodes: nodes, shards: shards + removedShards, settings: settings, encryption: other.encryption, users: other.users)
     }
 
     /// Whether `other` has the same encryption settings and users.
-    package func hasAccess(of other: ClusterDescription) -> Bool {
+    package func hasSameAccessSettings(of other: ClusterDescription) -> Bool {
         encryption == other.encryption && usersWithoutLineNumber == other.usersWithoutLineNumber
     }
 

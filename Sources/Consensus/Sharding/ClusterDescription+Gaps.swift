@@ -1,6 +1,6 @@
 extension ClusterDescription {
     /// The ranges of keys that no shard owns, ascending. A nil `upper` means that the range is unbounded.
-    package var unownedKeys: [(lower: [UInt8], upper: [UInt8]?)] {
+    package var unownedKeyRanges: [(lower: [UInt8], upper: [UInt8]?)] {
         var gaps: [(lower: [UInt8], upper: [UInt8]?)] = []
         // Everything before this key has an owner, or is in `gaps`.
         var next: [UInt8]? = []

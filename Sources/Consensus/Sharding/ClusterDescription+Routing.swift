@@ -3,7 +3,7 @@ extension ClusterDescription {
     package func ordinal(owning key: [UInt8]) -> Int? { keyOwners.ordinal(of: key) }
 
     /// The error message for a key outside every range: `no shard owns 'foo': shard1 a*, shard2 b*`.
-    package func textForUnowned(_ key: [UInt8]) -> String {
+    package func unownedKeyMessage(_ key: [UInt8]) -> String {
         let shown = owners.prefix(Self.shardsShownMax).map { "\($0.name) \($0.keys.text)" }
         let hidden = owners.count - shown.count
         let ranges = shown.joined(separator: ", ") + (hidden > 0 ? ", and \(hidden) more" : "")

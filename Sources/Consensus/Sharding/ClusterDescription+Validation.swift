@@ -25,7 +25,7 @@ extension ClusterDescription {
         try validateNodes()
         try validateAddresses()
         let rules = MergeRules(self)
-        try rules.validateLines()
+        try rules.validateMergeFields()
         try validateShards()
         try validateRanges()
         try rules.validateRanges()

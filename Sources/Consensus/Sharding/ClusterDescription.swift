@@ -40,7 +40,7 @@ package struct ClusterDescription: Hashable, Sendable {
     package var owners: [ShardDescription] { keyOwners.ordinals.map { shards[$0] } }
 
     /// The length of an array that is indexed by node id.
-    package var nodeIndexCount: Int { Int(nodes.map(\.id.rawValue).max() ?? 0) + 1 }
+    package var nodeArrayLength: Int { Int(nodes.map(\.id.rawValue).max() ?? 0) + 1 }
 
     package func node(named name: String) -> NodeDescription? { nodes.first { $0.name == name } }
     package func node(_ id: NodeID) -> NodeDescription? { nodes.first { $0.id == id } }
@@ -88,7 +88,7 @@ package struct NodeDescription: Hashable, Sendable {
     }
 
     /// The local address to listen on for the advertised `address`.
-    package func listening(for address: Address) -> Address { Address(host: listen ?? address.host, port: address.port) }
+    package func listenAddress(for address: Address) -> Address { Address(host: listen ?? address.host, port: address.port) }
 }
 
 package struct ShardDescription: Hashable, Sendable {

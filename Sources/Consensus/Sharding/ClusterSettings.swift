@@ -19,7 +19,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var keyBytesMax = 4096
     package var valueBytesMax = 16 << 20
     /// The cluster file's `request-timeout`, if it has one.
-    private var configuredTimeout: TimeSpan?
+    private var configuredRequestTimeout: TimeSpan?
     /// How old a `READONLY` answer may be.
     package var stalenessMax = TimeSpan.milliseconds(5000)
     /// After how many seconds an idle client is disconnected, like Redis's `timeout`. 0 means never.
@@ -46,15 +46,15 @@ package struct ClusterSettings: Hashable, Sendable {
     /// How long a client waits for an outcome before it gets an error. The default is below the 5 s after which redis-py and go-redis retry
     /// a command by themselves.
     package var requestTimeout: TimeSpan {
-        get { configuredTimeout ?? .milliseconds(4000) }
-        set { configuredTimeout = newValue }
+        get { configuredRequestTimeout ?? .milliseconds(4000) }
+        set { configuredRequestTimeout = newValue }
     }
 
     /// The time from which scripts and transactions derive their limits. A script may run for half of it, which is within `requestTimeout`.
-    package var procedureTimeout: TimeSpan { configuredTimeout ?? .milliseconds(5000) }
+    package var procedureTimeout: TimeSpan { configuredRequestTimeout ?? .milliseconds(5000) }
 
     /// Returns these settings, with the values from `next` for those that can change without a restart.
-    func reloading(_ next: ClusterSettings) -> ClusterSettings {
+    func withReloadableSettings(_ next: ClusterSettings) -> ClusterSettings {
         var settings = self
         settings.families = next.families
         settings.reads = next.reads

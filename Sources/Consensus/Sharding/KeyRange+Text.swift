@@ -26,9 +26,9 @@ extension KeyRange {
 
     package init(text: String) throws(Problem) {
         let bytes = Array(text.utf8)
-        if let separator = Self.separator(in: bytes) {
+        if let separatorIndex = Self.separatorIndex(in: bytes) {
             guard !bytes.contains(UInt8(ascii: "*")) else { throw .starInside(text) }
-            try self.init(from: bytes[..<separator], to: bytes[(separator + 2)...], text: text)
+            try self.init(from: bytes[..<separatorIndex], to: bytes[(separatorIndex + 2)...], text: text)
         } else {
             guard let last = bytes.last, last == UInt8(ascii: "*") else { throw .notARange(text) }
             guard !bytes.dropLast().contains(UInt8(ascii: "*")) else { throw .starInside(text) }
@@ -39,7 +39,7 @@ extension KeyRange {
 
     private init(from: ArraySlice<UInt8>, to: ArraySlice<UInt8>, text: String) throws(Problem) {
         guard !from.isEmpty || !to.isEmpty else { throw .notARange(text) }
-        guard to.first != UInt8(ascii: "."), Self.separator(in: Array(to)) == nil else { throw .ambiguous(text) }
+        guard to.first != UInt8(ascii: "."), Self.separatorIndex(in: Array(to)) == nil else { throw .ambiguous(text) }
         let lower = try Self.unescaped(from, in: text)
         let upper = try Self.unescaped(to, in: text)
         guard to.isEmpty || lower.lexicographicallyPrecedes(upper) else { throw .empty(text) }
@@ -74,7 +74,7 @@ extension KeyRange {
         return text
     }
 
-    private static func separator(in bytes: [UInt8]) -> Int? {
+    private static func separatorIndex(in bytes: [UInt8]) -> Int? {
         let dot = UInt8(ascii: ".")
         return bytes.indices.dropLast().first { bytes[$0] == dot && bytes[$0 + 1] == dot }
     }

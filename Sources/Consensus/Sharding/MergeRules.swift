@@ -4,15 +4,15 @@ import DecreePaxos
 struct MergeRules {
     private let cluster: ClusterDescription
     private let history: ShardHistory
-    private let lines: [ShardID: ShardDescription]
+    private let shardsByID: [ShardID: ShardDescription]
 
     init(_ cluster: ClusterDescription) {
         (self.cluster, history) = (cluster, cluster.history)
-        lines = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
+        shardsByID = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
     }
 
     /// Validates each shard's `into:` and `removed:`. The order of the shards is meaningless until this check has passed.
-    func validateLines() throws(ClusterProblem) { for shard in cluster.shards + cluster.removedShards { try validate(shard) } }
+    func validateMergeFields() throws(ClusterProblem) { for shard in cluster.shards + cluster.removedShards { try validate(shard) } }
 
     func validateRanges() throws(ClusterProblem) {
         guard history.hasMerges else { return }
@@ -55,7 +55,7 @@ struct MergeRules {
     func blocker(to next: MergeRules) -> String? {
         for shard in cluster.shards + cluster.removedShards {
             let keeping = "keep its line as DECREE CONFIG shows it"
-            guard let line = next.lines[shard.id], line.source == shard.source else {
+            guard let line = next.shardsByID[shard.id], line.source == shard.source else {
                 return "it no longer records where the keys of \(shard.name) have been: \(keeping)"
             }
             if shard.isRemoved, !line.isRemoved || line.target != shard.target { return "it brings \(shard.name) back: \(keeping)" }

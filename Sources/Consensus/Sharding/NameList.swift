@@ -1,10 +1,10 @@
 /// Formats a list of names for a sentence. Long lists are abbreviated, since a cluster may have a thousand shards.
 package enum NameList {
-    private static let shownMax: Int = 4
+    private static let namesShownMax: Int = 4
 
     /// `a`, `a and b`, `a, b and c`, or `a, b, c and 191 more`.
     package static func text(_ names: [String]) -> String {
-        let shown = names.count > shownMax ? names.prefix(shownMax - 1) + ["\(names.count - shownMax + 1) more"] : names
+        let shown = names.count > namesShownMax ? names.prefix(namesShownMax - 1) + ["\(names.count - namesShownMax + 1) more"] : names
         guard let last = shown.last, shown.count > 1 else { return shown.first ?? "" }
         return shown.dropLast().joined(separator: ", ") + " and " + last
     }

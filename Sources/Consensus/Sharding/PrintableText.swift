@@ -5,7 +5,7 @@
 package enum PrintableText {
     /// Escapes text for one line. A control character is shown as `\xNN`, or as `\uNNNN` if it is not ASCII.
     package static func line(_ text: String) -> String {
-        replacingControls(in: text) { $0.isASCII ? "\\x" + digits($0, 2) : "\\u" + digits($0, 4) }
+        replacingControls(in: text) { $0.isASCII ? "\\x" + hexDigits($0, 2) : "\\u" + hexDigits($0, 4) }
     }
 
     /// Like `line`, but keeps line feeds.
@@ -15,7 +15,7 @@ package enum PrintableText {
 
     /// Escapes an encoded JSON document without changing its meaning. The JSON encoder escapes only the control characters below U+0020.
     package static func json(_ text: String) -> String {
-        text.utf8.allSatisfy { $0 < 0x7F } ? text : replacingControls(in: text) { $0 < " " ? String($0) : "\\u" + digits($0, 4) }
+        text.utf8.allSatisfy { $0 < 0x7F } ? text : replacingControls(in: text) { $0 < " " ? String($0) : "\\u" + hexDigits($0, 4) }
     }
 
     private static func replacingControls(in text: String, with replacement: (Unicode.Scalar) -> String) -> String {
@@ -35,7 +35,7 @@ package enum PrintableText {
         }
     }
 
-    private static func digits(_ scalar: Unicode.Scalar, _ count: Int) -> String {
+    private static func hexDigits(_ scalar: Unicode.Scalar, _ count: Int) -> String {
         String(String(0x1_0000 + scalar.value, radix: 16).suffix(count))
     }
 }

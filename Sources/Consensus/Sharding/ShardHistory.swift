@@ -15,12 +15,12 @@ package struct ShardHistory: Hashable, Sendable {
     package let shards: [ShardDescription]
     private let ordinals: [ShardID: Int]
     /// For each target of a merge: the lower bound of its range before any merge.
-    private let firstKeys: [ShardID: [UInt8]]
+    private let initialLowerBounds: [ShardID: [UInt8]]
 
     init(_ ordered: [ShardDescription]) {
         shards = ordered.filter { !$0.isSplitCancelled }
         ordinals = Dictionary(zip(shards.map(\.id), shards.indices)) { $1 }
-        firstKeys = Dictionary(shards.compactMap { shard in shard.target.map { ($0, shard.keys.upper ?? []) } }) {
+        initialLowerBounds = Dictionary(shards.compactMap { shard in shard.target.map { ($0, shard.keys.upper ?? []) } }) {
             $0.lexicographicallyPrecedes($1) ? $1 : $0
         }
     }
@@ -43,9 +43,9 @@ package struct ShardHistory: Hashable, Sendable {
 
     func precedes(_ shard: ShardDescription, _ other: ShardDescription) -> Bool { ordinals[shard.id] ?? 0 < ordinals[other.id] ?? 0 }
 
-    package var hasMerges: Bool { !firstKeys.isEmpty }
+    package var hasMerges: Bool { !initialLowerBounds.isEmpty }
 
-    package func isTarget(_ shard: ShardDescription) -> Bool { firstKeys[shard.id] != nil }
+    package func isTarget(_ shard: ShardDescription) -> Bool { initialLowerBounds[shard.id] != nil }
 
     /// The shard and all shards split off it, directly or indirectly. Each comes after its source.
     package func family(of shard: ShardDescription) -> [ShardDescription] {
@@ -65,7 +65,7 @@ package struct ShardHistory: Hashable, Sendable {
         return KeyRange(lower: firstKey(of: shard), upper: upper)
     }
 
-    package func firstKey(of shard: ShardDescription) -> [UInt8] { firstKeys[shard.id] ?? shard.keys.lower }
+    package func firstKey(of shard: ShardDescription) -> [UInt8] { initialLowerBounds[shard.id] ?? shard.keys.lower }
 
     /// The shards that are split off this one, each with the keys that it gets. Those include what it passes on to its own receivers.
     package func receivers(of shard: ShardDescription) -> [ShardDescription] {

@@ -58,8 +58,8 @@ package enum Catalog {
     /// One blank operation for each code.
     package static let variants: [any DataOperation] = operations.flatMap { $0.erasedVariants }
 
-    private static let reads: [(any ReadOperation)?] = table { $0 as? any ReadOperation }
-    private static let writes: [AnyWrite?] = table { ($0 as? any WriteOperation)?.erased }
+    private static let reads: [(any ReadOperation)?] = tableByCode { $0 as? any ReadOperation }
+    private static let writes: [AnyWrite?] = tableByCode { ($0 as? any WriteOperation)?.erased }
 
     /// The blank operation with this code, from which decoding starts.
     package static func read(_ number: UInt8, isCollection: Bool) -> (any ReadOperation)? { reads[index(number, isCollection)] }
@@ -67,15 +67,15 @@ package enum Catalog {
 
     private static func index(_ number: UInt8, _ isCollection: Bool) -> Int { Int(number) + (isCollection ? 256 : 0) }
 
-    private static func table<Entry>(of cast: (any DataOperation) -> Entry?) -> [Entry?] {
-        var table = [Entry?](repeating: nil, count: 512)
+    private static func tableByCode<Entry>(of cast: (any DataOperation) -> Entry?) -> [Entry?] {
+        var tableByCode = [Entry?](repeating: nil, count: 512)
         for operation in variants {
             guard let entry = cast(operation) else { continue }
             let index = index(operation.code.number, operation.code.isCollection)
-            precondition(table[index] == nil, "each code names one operation")
-            table[index] = entry
+            precondition(tableByCode[index] == nil, "each code names one operation")
+            tableByCode[index] = entry
         }
-        return table
+        return tableByCode
     }
 }
 

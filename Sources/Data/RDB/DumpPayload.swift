@@ -34,7 +34,7 @@ package enum DumpPayload {
         let number = try reader.byte()
         let isValkey = bytes[bytes.count - footerByteCount] >= 80
         var foreign: String? = "Redis's type \(number)"
-        if let type = RDBType(rawValue: number), isValkey || type != .valkeyHashWithTimes {
+        if let type = RDBType(rawValue: number), isValkey || type != .valkeyHashWithTTLs {
             foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: type, emitChunk: $0).read(from: &reader) }
         }
         if let foreign { throw RequestError(limit: "ERR the payload has a kind of value that can't be restored here: \(foreign)") }

@@ -32,7 +32,7 @@ enum PackedList {
             }
             // Skip the entry's back length, which is for reading backwards. A leading 0 means that an older server wrote its longer form.
             let isShortForm = try reader.byte() != 0
-            _ = try reader.take(backwardLengthCount(byteCount, isShortForm: isShortForm) - 1)
+            _ = try reader.take(backLengthWidth(byteCount, isShortForm: isShortForm) - 1)
         }
 
         func add(_ count: UInt64, headerByteCount: Int) throws -> Int {
@@ -43,7 +43,7 @@ enum PackedList {
 
     /// Returns the width of an entry's back length, at seven bits per byte. For 16,383 and the maximum of each greater width, older servers
     /// use one more byte than newer ones.
-    fileprivate static func backwardLengthCount(_ byteCount: Int, isShortForm: Bool) -> Int {
+    fileprivate static func backLengthWidth(_ byteCount: Int, isShortForm: Bool) -> Int {
         byteCount < 0x80 ? 1 : (Int.bitWidth - (byteCount + (isShortForm ? 0 : 1)).leadingZeroBitCount + 6) / 7
     }
 
@@ -89,7 +89,7 @@ enum PackedList {
     }
 
     /// Decodes an intset: integers that all have the same width.
-    static func numbers(_ bytes: Bytes) throws -> [Bytes] {
+    static func decodeIntset(_ bytes: Bytes) throws -> [Bytes] {
         var reader = RDBReader(bytes[...])
         let width = try reader.number(byteCount: 4)
         let count = try reader.number(byteCount: 4)
@@ -109,7 +109,7 @@ struct ListpackWriter {
     private let isShortForm: Bool
     private(set) var hasAmbiguousBackLength: Bool = false
 
-    init(hasShortBackwardLengths: Bool) { isShortForm = hasShortBackwardLengths }
+    init(hasShortBackLengths: Bool) { isShortForm = hasShortBackLengths }
 
     mutating func write(_ number: Int64) { add(0...127 ~= number ? [UInt8(number)] : [0xF4] + Self.littleEndian(number)) }
 
@@ -122,8 +122,8 @@ struct ListpackWriter {
     }
 
     private mutating func add(_ entry: Bytes) {
-        let width = PackedList.backwardLengthCount(entry.count, isShortForm: isShortForm)
-        if width != PackedList.backwardLengthCount(entry.count, isShortForm: !isShortForm) { hasAmbiguousBackLength = true }
+        let width = PackedList.backLengthWidth(entry.count, isShortForm: isShortForm)
+        if width != PackedList.backLengthWidth(entry.count, isShortForm: !isShortForm) { hasAmbiguousBackLength = true }
         entries += entry
         // All but the first byte have the highest bit set.
         for index in 0..<width { entries.append(UInt8(entry.count >> (7 * (width - 1 - index)) & 0x7F) | (index == 0 ? 0 : 0x80)) }

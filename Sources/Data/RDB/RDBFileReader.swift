@@ -9,7 +9,7 @@ package protocol RDBSource {
 }
 
 /// Why a file can't be read. `text` continues a sentence that begins with the file's name.
-package struct RDBFileProblem: Error, Hashable {
+package struct RDBFileError: Error, Hashable {
     package let text: String
 }
 
@@ -17,7 +17,7 @@ package struct RDBFileProblem: Error, Hashable {
 enum RDBOpcode: UInt8 {
     /// Vendor-specific: a slot migration in Valkey, or a module's metadata for the next key in Redis.
     case vendorSpecific = 243
-    case slotSizes, function, earlyFunction, moduleData, idleTime, frequency, attribute, databaseSizes
+    case slotSizes, function, preReleaseFunction, moduleData, idleTime, frequency, auxiliaryField, databaseSizes
     case expiryInMilliseconds, expiryInSeconds, database, end
 }
 
@@ -41,7 +41,7 @@ package struct RDBFileReader {
     }
 
     /// Longer strings are skipped instead of read into memory. Decree's longest value is at most half this size.
-    private static let textBytesMax: Int = 128 << 20
+    private static let stringBytesMax: Int = 128 << 20
 
     package let version: Int
     private let isValkey: Bool
@@ -50,27 +50,27 @@ package struct RDBFileReader {
     private var database: UInt64 = 0
     /// The database that is selected when replication continues after this file. A Redis replica that forwards its primary's stream sends
     /// no `SELECT` first.
-    package private(set) var streamDatabase: Int64 = 0
+    package private(set) var replicationDatabase: Int64 = 0
 
     /// How many bytes have been read.
     package var offset: Int { reader.offset }
 
-    package static func isStart(_ bytes: Bytes) -> Bool { bytes.starts(with: "REDIS".utf8) || bytes.starts(with: "VALKEY".utf8) }
+    package static func hasMagicPrefix(_ bytes: Bytes) -> Bool { bytes.starts(with: "REDIS".utf8) || bytes.starts(with: "VALKEY".utf8) }
 
     package init(_ source: any RDBSource) throws {
         self.source = source
-        reader = RDBReader(source, textBytesMax: Self.textBytesMax)
+        reader = RDBReader(source, stringBytesMax: Self.stringBytesMax)
         let header = source.byteCount < 9 ? [] : Bytes(try reader.take(9))
         isValkey = header.first == UInt8(ascii: "V")
-        guard Self.isStart(header), let version = Int(String(decoding: header.dropFirst(isValkey ? 6 : 5), as: UTF8.self)) else {
-            throw RDBFileProblem(text: "is not an RDB file: it begins with neither REDIS nor VALKEY and a version")
+        guard Self.hasMagicPrefix(header), let version = Int(String(decoding: header.dropFirst(isValkey ? 6 : 5), as: UTF8.self)) else {
+            throw RDBFileError(text: "is not an RDB file: it begins with neither REDIS nor VALKEY and a version")
         }
         self.version = version
     }
 
     /// Returns the next item, or nil at the end of the file. An unknown newer version is accepted as long as it uses nothing new.
     package mutating func next() throws -> Item? {
-        do { return try nextItem() } catch { throw problem(error) }
+        do { return try nextItem() } catch { throw fileError(error) }
     }
 
     /// Passes the value's chunks to `take`. Returns nil, or the reason why Decree can't store the value; the chunks are then incomplete.
@@ -79,7 +79,7 @@ package struct RDBFileReader {
             let foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: key.type, emitChunk: $0).read(from: &reader) }
             let skipped = reader.skippedByteCount.take().map { "a string of \($0) bytes" }
             return foreign ?? skipped
-        } catch { throw problem(error) }
+        } catch { throw fileError(error) }
     }
 
     /// Verifies the checksum after the last record, which rereads the whole file. `next` must have returned nil.
@@ -87,14 +87,14 @@ package struct RDBFileReader {
         guard version >= 5 else { return }
         let end = offset
         let stored: UInt64
-        do { stored = try reader.bits() } catch { throw problem(error) }
+        do { stored = try reader.bits() } catch { throw fileError(error) }
         // Redis writes 0 if checksums are switched off.
         guard stored != 0 else { return }
         var checksum = RDBChecksum()
         for start in stride(from: 0, to: end, by: 1 << 20) {
             checksum.add(try source.bytes(at: start, count: min(1 << 20, end - start))[...])
         }
-        guard checksum.value == stored else { throw RDBFileProblem(text: "is damaged: its checksum does not match. Take another copy") }
+        guard checksum.value == stored else { throw RDBFileError(text: "is damaged: its checksum does not match. Take another copy") }
     }
 
     private mutating func nextItem() throws -> Item? {
@@ -107,21 +107,23 @@ package struct RDBFileReader {
             case .expiryInSeconds: expiresAt = try reader.number(byteCount: 4) * 1000
             case .expiryInMilliseconds: expiresAt = try reader.number(byteCount: 8)
             case .databaseSizes: _ = try (reader.length(), reader.length())
-            case .attribute:
+            case .auxiliaryField:
                 let (name, value): (Bytes, Bytes) = try (reader.text(), reader.text())
-                if name.elementsEqual("repl-stream-db".utf8) { streamDatabase = max(Int64(String(decoding: value, as: UTF8.self)) ?? 0, 0) }
+                if name.elementsEqual("repl-stream-db".utf8) {
+                    replicationDatabase = max(Int64(String(decoding: value, as: UTF8.self)) ?? 0, 0)
+                }
             case .frequency: _ = try reader.byte()
             case .idleTime: _ = try reader.length()
             case .moduleData: _ = try reader.skipModuleValue()
             case .slotSizes: _ = try (reader.length(), reader.length(), reader.length())
             case .function: return .library(try reader.text())
-            case .earlyFunction: throw RDBFileProblem(text: "has functions of a release candidate of Redis 7.0: delete them there")
+            case .preReleaseFunction: throw RDBFileError(text: "has functions of a release candidate of Redis 7.0: delete them there")
             case .vendorSpecific:
                 let text = isValkey ? "was saved during a slot migration: wait until it ends" : "has a module's data about keys"
-                throw RDBFileProblem(text: text + ", and save it again")
+                throw RDBFileError(text: text + ", and save it again")
             case nil:
-                guard let type = RDBType(rawValue: byte), isValkey || type != .valkeyHashWithTimes else {
-                    throw RDBFileProblem(
+                guard let type = RDBType(rawValue: byte), isValkey || type != .valkeyHashWithTTLs else {
+                    throw RDBFileError(
                         text: "has the unknown type \(byte) at byte \(offset - 1): it is damaged, or its version \(version) is too new")
                 }
                 let name = try reader.text()
@@ -130,10 +132,10 @@ package struct RDBFileReader {
         }
     }
 
-    private func problem(_ error: any Error) -> any Error {
+    private func fileError(_ error: any Error) -> any Error {
         guard error is RequestError else { return error }
-        guard reader.didReadPastEnd else { return RDBFileProblem(text: "is damaged before byte \(offset). Take another copy") }
-        return RDBFileProblem(
+        guard reader.didReadPastEnd else { return RDBFileError(text: "is damaged before byte \(offset). Take another copy") }
+        return RDBFileError(
             text: "is cut off or damaged: a record that begins before byte \(offset) reaches past its end. Take another copy")
     }
 }

@@ -21,13 +21,13 @@ package struct RDBFileWriter {
     private var database: UInt64?
     /// The type of the value being written.
     private var type: RDBType = .string
-    private var firstExpiry: Int64?
+    private var earliestFieldExpiry: Int64?
     private var entryCount: Int = 0
-    private var firstEntry: StreamID?
+    private var firstEntryID: StreamID?
 
     package init(_ dialect: RDBDialect) {
         self.dialect = dialect
-        writer.hasShortBackwardLengths = dialect == .valkey || dialect == .redis
+        writer.hasShortBackLengths = dialect == .valkey || dialect == .redis
         writer.write(
             raw: Bytes((dialect == .valkey ? "VALKEY080" : dialect == .redis || dialect == .redis74 ? "REDIS0012" : "REDIS0010").utf8))
     }
@@ -55,17 +55,17 @@ package struct RDBFileWriter {
     }
 
     /// Starts a key, whose chunks must follow. `count` is the number of elements, or for a stream the number of `entries` chunks.
-    /// `firstExpiry` is a hash's earliest field expiry, which the `common` dialect can't represent.
-    package mutating func begin(_ key: Key, _ kind: KeyKind, count: UInt64, expiresAt: UInt64?, firstExpiry: Int64?) {
+    /// `earliestFieldExpiry` is a hash's earliest field expiry, which the `common` dialect can't represent.
+    package mutating func begin(_ key: Key, _ kind: KeyKind, count: UInt64, expiresAt: UInt64?, earliestFieldExpiry: Int64?) {
         beginKey(in: UInt64(Database(of: key).number), expiresAt: expiresAt)
-        type = RDBType(kind, hasFieldTTLs: firstExpiry != nil)
-        if type == .hashWithTimes, dialect == .valkey { type = .valkeyHashWithTimes }
-        self.firstExpiry = firstExpiry.map(limited)
+        type = RDBType(kind, hasFieldTTLs: earliestFieldExpiry != nil)
+        if type == .hashWithTTLs, dialect == .valkey { type = .valkeyHashWithTTLs }
+        self.earliestFieldExpiry = earliestFieldExpiry.map(clampedExpiry)
         entryCount = 0
-        firstEntry = nil
+        firstEntryID = nil
         writer.write(type.rawValue)
         writer.write(text: Database.name(of: key))
-        if type == .hashWithTimes, let firstExpiry { writer.write(limited(firstExpiry)) }
+        if type == .hashWithTTLs, let earliestFieldExpiry { writer.write(clampedExpiry(earliestFieldExpiry)) }
         if kind != .string { writer.write(length: count) }
     }
 
@@ -89,14 +89,14 @@ package struct RDBFileWriter {
     }
 
     /// Clamps a field's expiry time, since Redis refuses a file with a later one.
-    private func limited(_ time: Int64) -> Int64 { min(time, 1 << 46 - 1) }
+    private func clampedExpiry(_ time: Int64) -> Int64 { min(time, 1 << 46 - 1) }
 
     package mutating func write(_ chunk: RDBChunk) {
         switch chunk {
         case .string(let string): writer.write(text: string)
         case .set(let items), .list(let items): for item in items { writer.write(text: item) }
         case .sortedSet(let members): for member in members { writer.write(member) }
-        case .hash(let fields) where type == .valkeyHashWithTimes:
+        case .hash(let fields) where type == .valkeyHashWithTTLs:
             for field in fields {
                 writer.write(field, after: nil)
                 writer.write(field.expiresAt ?? -1)
@@ -104,19 +104,21 @@ package struct RDBFileWriter {
         case .hash(let fields):
             for field in fields {
                 writer.write(
-                    RDBValue.Field(name: field.name, value: field.value, expiresAt: field.expiresAt.map(limited)), after: firstExpiry)
+                    RDBValue.Field(name: field.name, value: field.value, expiresAt: field.expiresAt.map(clampedExpiry)),
+                    after: earliestFieldExpiry)
             }
         case .entries(let entries):
             entryCount = entryCount + entries.count
-            firstEntry = firstEntry ?? entries.first?.id
+            firstEntryID = firstEntryID ?? entries.first?.id
             writer.write(entries[...])
-        case .streamEnd(let stream): writer.write(endOf: stream, count: entryCount, first: firstEntry)
+        case .streamEnd(let stream): writer.write(endOf: stream, count: entryCount, first: firstEntryID)
         }
     }
 
     /// False once a value was written that some of the dialect's servers can't load.
     package var fitsDialect: Bool {
-        dialect == .common ? !writer.hasAmbiguousBackLength && firstExpiry == nil : dialect != .redis70 || firstExpiry == nil
+        dialect == .common
+            ? !writer.hasAmbiguousBackLength && earliestFieldExpiry == nil : dialect != .redis70 || earliestFieldExpiry == nil
     }
 
     /// Ends the file, and returns the remaining bytes.

@@ -8,17 +8,17 @@ func require(_ condition: Bool) throws { if !condition { throw badFormat } }
 
 /// Reads the numbers and strings of the RDB format. It throws `RequestError`, and any error of its source.
 struct RDBReader {
-    private var rest: ArraySlice<UInt8>
+    private var unreadBytes: ArraySlice<UInt8>
     /// How many more bytes compressed strings may expand to.
-    private var remaining: Int
+    private var expansionBytesLeft: Int
     private var source: (any RDBSource)?
-    /// Where `rest` ends in the source.
-    private var end: Int = 0
-    private var textBytesMax: Int = .max
+    /// Where `unreadBytes` ends in the source.
+    private var bufferEndOffset: Int = 0
+    private var stringBytesMax: Int = .max
     /// The length of a string that was skipped as too long. An empty string was returned instead.
     var skippedByteCount: UInt64?
     /// The sum of the lengths of all strings so far.
-    private(set) var textByteCount: Int = 0
+    private(set) var stringByteCount: Int = 0
     /// Whether a read went past the end of the input.
     private(set) var didReadPastEnd: Bool = false
 
@@ -30,19 +30,19 @@ struct RDBReader {
     }
 
     init(_ bytes: ArraySlice<UInt8>, expansionMax: Int = 0) {
-        rest = bytes
-        remaining = expansionMax
+        unreadBytes = bytes
+        expansionBytesLeft = expansionMax
     }
 
-    init(_ source: any RDBSource, textBytesMax: Int) {
-        rest = []
-        remaining = .max
+    init(_ source: any RDBSource, stringBytesMax: Int) {
+        unreadBytes = []
+        expansionBytesLeft = .max
         self.source = source
-        self.textBytesMax = textBytesMax
+        self.stringBytesMax = stringBytesMax
     }
 
-    var isAtEnd: Bool { rest.isEmpty }
-    var offset: Int { end - rest.count }
+    var isAtEnd: Bool { unreadBytes.isEmpty }
+    var offset: Int { bufferEndOffset - unreadBytes.count }
 
     /// Skips `skipped` bytes, and then buffers at least `count` bytes.
     private mutating func refill(_ count: UInt64, skipping skipped: UInt64 = 0) throws {
@@ -50,23 +50,23 @@ struct RDBReader {
         didReadPastEnd = skipped > left || count > left - skipped
         guard let source, !didReadPastEnd else { throw badFormat }
         let start = offset + Int(skipped)
-        rest = try source.bytes(at: start, count: min(max(Int(count), 256 << 10), source.byteCount - start))[...]
-        end = start + rest.count
+        unreadBytes = try source.bytes(at: start, count: min(max(Int(count), 256 << 10), source.byteCount - start))[...]
+        bufferEndOffset = start + unreadBytes.count
     }
 
     // MARK: - Parts
 
     mutating func byte() throws -> UInt8 {
-        if rest.isEmpty { try refill(1) }
-        guard let byte = rest.popFirst() else { throw badFormat }
+        if unreadBytes.isEmpty { try refill(1) }
+        guard let byte = unreadBytes.popFirst() else { throw badFormat }
         return byte
     }
 
     mutating func take(_ count: some BinaryInteger) throws -> ArraySlice<UInt8> {
         try require(count >= 0)
-        if count > rest.count { try refill(UInt64(count)) }
-        defer { rest = rest.dropFirst(Int(count)) }
-        return rest.prefix(Int(count))
+        if count > unreadBytes.count { try refill(UInt64(count)) }
+        defer { unreadBytes = unreadBytes.dropFirst(Int(count)) }
+        return unreadBytes.prefix(Int(count))
     }
 
     /// Reads a signed little-endian integer.
@@ -82,11 +82,11 @@ struct RDBReader {
     mutating func bigEndian(byteCount: Int) throws -> UInt64 { try take(byteCount).reduce(0) { $0 << 8 | UInt64($1) } }
 
     mutating func length() throws -> UInt64 {
-        guard case .bytes(let length) = try anyLength() else { throw badFormat }
+        guard case .bytes(let length) = try lengthOrEncoding() else { throw badFormat }
         return length
     }
 
-    private mutating func anyLength() throws -> Length {
+    private mutating func lengthOrEncoding() throws -> Length {
         let first = try byte()
         switch first {
         case ..<0x40: return .bytes(UInt64(first))
@@ -100,8 +100,8 @@ struct RDBReader {
     }
 
     mutating func text() throws -> Bytes {
-        let text = try uncountedText()
-        textByteCount += text.count
+        let text = try decodeString()
+        stringByteCount += text.count
         return text
     }
 
@@ -111,26 +111,26 @@ struct RDBReader {
         return []
     }
 
-    private mutating func uncountedText() throws -> Bytes {
-        switch try anyLength() {
-        case .bytes(let count) where count > textBytesMax: return try skip(count, standingFor: count)
+    private mutating func decodeString() throws -> Bytes {
+        switch try lengthOrEncoding() {
+        case .bytes(let count) where count > stringBytesMax: return try skip(count, standingFor: count)
         case .bytes(let count): return Array(try take(count))
         case .number(let byteCount): return Array(String(try number(byteCount: byteCount)).utf8)
         case .compressed:
             let count = try length()
             let fullCount = try length()
-            if source != nil, max(count, fullCount) > textBytesMax { return try skip(count, standingFor: fullCount) }
+            if source != nil, max(count, fullCount) > stringBytesMax { return try skip(count, standingFor: fullCount) }
             let bytes = try take(count)
-            guard fullCount <= remaining else {
+            guard fullCount <= expansionBytesLeft else {
                 throw RequestError(limit: "ERR the payload becomes longer than a write may be, with a text of \(fullCount) bytes")
             }
-            remaining -= Int(fullCount)
-            return try Self.expanded(bytes, to: Int(fullCount))
+            expansionBytesLeft -= Int(fullCount)
+            return try Self.decompressLZF(bytes, to: Int(fullCount))
         }
     }
 
     /// Decompresses LZF. A control byte below 32 is a literal's length minus 1. Any other begins a back reference: a length and a distance.
-    private static func expanded(_ bytes: ArraySlice<UInt8>, to fullCount: Int) throws -> Bytes {
+    private static func decompressLZF(_ bytes: ArraySlice<UInt8>, to fullCount: Int) throws -> Bytes {
         var reader = RDBReader(bytes)
         var result: Bytes = []
         result.reserveCapacity(fullCount)

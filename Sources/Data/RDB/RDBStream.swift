@@ -8,11 +8,11 @@ private enum EntryFlags {
 }
 
 extension RDBWriter {
-    private static let entriesPerPack: Int = 100
+    private static let entriesPerListpack: Int = 100
 
     mutating func write(_ stream: WholeStream) {
-        let packs = stride(from: 0, to: stream.entries.count, by: Self.entriesPerPack).map {
-            stream.entries[$0..<min($0 + Self.entriesPerPack, stream.entries.count)]
+        let packs = stride(from: 0, to: stream.entries.count, by: Self.entriesPerListpack).map {
+            stream.entries[$0..<min($0 + Self.entriesPerListpack, stream.entries.count)]
         }
         write(list: packs) { $0.write($1) }
         write(endOf: stream, count: stream.entries.count, first: stream.entries.first?.id)
@@ -22,15 +22,15 @@ extension RDBWriter {
         write(length: UInt64(count))
         write(id: stream.last)
         write(id: first ?? .zero)
-        write(id: stream.removed)
-        write(length: stream.addedCount)
+        write(id: stream.maxDeletedID)
+        write(length: stream.entriesAdded)
         write(list: stream.groups) { $0.write($1) }
     }
 
     mutating func write(_ entries: ArraySlice<WholeStream.Entry>) {
         guard let first = entries.first else { return }
         func names(_ entry: WholeStream.Entry) -> [Bytes] { stride(from: 0, to: entry.fields.count, by: 2).map { entry.fields[$0] } }
-        var pack = ListpackWriter(hasShortBackwardLengths: hasShortBackwardLengths)
+        var pack = ListpackWriter(hasShortBackLengths: hasShortBackLengths)
         let ownNames = names(first)
         for number in [entries.count, 0, ownNames.count] { pack.write(Int64(number)) }
         for name in ownNames { pack.write(text: name) }
@@ -54,7 +54,7 @@ extension RDBWriter {
     private mutating func write(_ group: WholeStream.Group) {
         write(text: group.name)
         write(id: group.last)
-        write(length: group.readCount ?? .max)
+        write(length: group.entriesRead ?? .max)
         write(list: group.consumers.flatMap(\.pending).sorted { $0.id < $1.id }) {
             $0.write(rawID: $1.id)
             $0.write($1.time)
@@ -62,7 +62,7 @@ extension RDBWriter {
         }
         write(list: group.consumers) {
             $0.write(text: $1.name)
-            $0.write($1.seenAt)
+            $0.write($1.lastSeenAt)
             $0.write(list: $1.pending) { $0.write(rawID: $1.id) }
         }
     }
@@ -82,20 +82,20 @@ extension RDBReader {
         }
         try require(length() == count || skippedByteCount != nil)
         let last = try id()
-        var removed = StreamID.zero
-        var addedCount = UInt64(count)
-        if type != .oldStream {
+        var maxDeletedID = StreamID.zero
+        var entriesAdded = UInt64(count)
+        if type != .streamVersion1 {
             _ = try id()
-            (removed, addedCount) = (try id(), try length())
+            (maxDeletedID, entriesAdded) = (try id(), try length())
         }
         // The oldest format does not store a group's read count, but it can be derived at either end of the stream.
-        func readCount(upTo id: StreamID) -> UInt64 {
-            guard let firstID, id < last else { return addedCount }
+        func entriesRead(upTo id: StreamID) -> UInt64 {
+            guard let firstID, id < last else { return entriesAdded }
             return id < firstID ? 0 : id == firstID ? 1 : .max
         }
-        let groups = try list { try $0.group(type, estimate: readCount) }
+        let groups = try list { try $0.group(type, estimate: entriesRead) }
         if type.rawValue >= RDBType.streamWithProducers.rawValue { try skipProducers() }
-        try take(.streamEnd(WholeStream(last: last, removed: removed, addedCount: addedCount, groups: groups)))
+        try take(.streamEnd(WholeStream(last: last, maxDeletedID: maxDeletedID, entriesAdded: entriesAdded, groups: groups)))
     }
 
     /// Skips the state of Redis 8.6's `XADD … IDMP`: two settings, each producer's recent messages, and two counts.
@@ -151,7 +151,7 @@ extension RDBReader {
     private mutating func group(_ type: RDBType, estimate: (StreamID) -> UInt64) throws -> WholeStream.Group {
         let name = try text()
         let last = try id()
-        let readCount = type == .oldStream ? estimate(last) : try length()
+        let entriesRead = type == .streamVersion1 ? estimate(last) : try length()
         var pending: [StreamID: WholeStream.Delivery] = [:]
         for _ in 0..<(try length()) {
             let id = try rawID()
@@ -159,22 +159,24 @@ extension RDBReader {
         }
         var consumers = try list { reader in
             let name = try reader.text()
-            let seenAt = try reader.bits()
-            let activeAt = type.rawValue >= RDBType.newStream.rawValue ? try reader.bits() : seenAt
+            let lastSeenAt = try reader.bits()
+            let lastActiveAt = type.rawValue >= RDBType.streamVersion3.rawValue ? try reader.bits() : lastSeenAt
             let own = try reader.deliveries(from: &pending)
             return WholeStream.Consumer(
                 // Redis stores -1 for a consumer that never received an entry.
-                name: name, seenAt: seenAt, activeAt: activeAt == .max ? 0 : activeAt, pendingCount: UInt64(own.count), pending: own)
+                name: name, lastSeenAt: lastSeenAt, lastActiveAt: lastActiveAt == .max ? 0 : lastActiveAt, pendingCount: UInt64(own.count),
+                pending: own)
         }
         // Redis 8.8's `XNACK` leaves entries pending without a consumer. Assign them to an unnamed one, so that they can be claimed.
         let released = type == .streamWithReleasedEntries ? try deliveries(from: &pending) : []
         if !released.isEmpty {
             let all = released + consumers.filter(\.name.isEmpty).flatMap(\.pending)
             consumers.removeAll(where: \.name.isEmpty)
-            consumers.append(WholeStream.Consumer(name: [], seenAt: 0, activeAt: 0, pendingCount: UInt64(all.count), pending: all))
+            consumers.append(WholeStream.Consumer(name: [], lastSeenAt: 0, lastActiveAt: 0, pendingCount: UInt64(all.count), pending: all))
         }
         try require(pending.isEmpty)
-        return WholeStream.Group(name: name, last: last, readCount: readCount == .max ? nil : readCount, lag: nil, consumers: consumers)
+        return WholeStream.Group(
+            name: name, last: last, entriesRead: entriesRead == .max ? nil : entriesRead, lag: nil, consumers: consumers)
     }
 
     private mutating func deliveries(from pending: inout [StreamID: WholeStream.Delivery]) throws -> [WholeStream.Delivery] {

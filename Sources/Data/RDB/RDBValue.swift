@@ -43,7 +43,7 @@ package enum RDBValue: Hashable, Sendable {
         }
     }
 
-    var hasFieldTTLs: Bool { if case .hash(let fields) = self { fields.firstExpiry != nil } else { false } }
+    var hasFieldTTLs: Bool { if case .hash(let fields) = self { fields.earliestFieldExpiry != nil } else { false } }
 
     /// False for what Redis never stores: an empty collection other than a stream, or an inconsistent stream.
     package var isValid: Bool {
@@ -62,41 +62,41 @@ enum RDBType: UInt8 {
     case string = 0
     case list = 1
     case set = 2
-    case oldSortedSet = 3
+    case sortedSetWithTextScores = 3
     case hash = 4
     case sortedSet = 5
     case module = 7
     case zipmapHash = 9
     case ziplistList = 10
-    case numberSet = 11
+    case intset = 11
     case ziplistSortedSet = 12
     case ziplistHash = 13
-    case ziplistsList = 14
-    case oldStream = 15
-    case packedHash = 16
-    case packedSortedSet = 17
-    case packedList = 18
+    case ziplistQuicklist = 14
+    case streamVersion1 = 15
+    case listpackHash = 16
+    case listpackSortedSet = 17
+    case listpackQuicklist = 18
     case stream = 19
-    case packedSet = 20
+    case listpackSet = 20
     /// A stream that also stores when each consumer last received an entry.
-    case newStream = 21
+    case streamVersion3 = 21
     /// A hash with field expiry times, in Valkey 9. Release candidates of Redis 7.4 used this number for another format.
-    case valkeyHashWithTimes = 22
+    case valkeyHashWithTTLs = 22
     /// A hash with field expiry times, in Redis.
-    case hashWithTimes = 24
-    case packedHashWithTimes = 25
+    case hashWithTTLs = 24
+    case listpackHashWithTTLs = 25
     case streamWithProducers = 26
     case streamWithReleasedEntries = 27
     case array = 28
 
-    var isStream: Bool { [.oldStream, .stream, .newStream, .streamWithProducers, .streamWithReleasedEntries].contains(self) }
+    var isStream: Bool { [.streamVersion1, .stream, .streamVersion3, .streamWithProducers, .streamWithReleasedEntries].contains(self) }
 
     /// The encoding that Decree writes: the one that the oldest versions can read.
     init(_ kind: KeyKind, hasFieldTTLs: Bool) {
         self =
             switch kind {
             case .string: .string
-            case .hash: hasFieldTTLs ? .hashWithTimes : .hash
+            case .hash: hasFieldTTLs ? .hashWithTTLs : .hash
             case .set: .set
             case .sortedSet: .sortedSet
             case .list: .list
@@ -110,12 +110,12 @@ enum RDBType: UInt8 {
         switch self {
         case .sortedSet: 8
         case .stream: 10
-        case .hashWithTimes: 12
+        case .hashWithTTLs: 12
         default: 6
         }
     }
 }
 
 extension [RDBValue.Field] {
-    var firstExpiry: Int64? { lazy.compactMap(\.expiresAt).filter { $0 > 0 }.min() }
+    var earliestFieldExpiry: Int64? { lazy.compactMap(\.expiresAt).filter { $0 > 0 }.min() }
 }

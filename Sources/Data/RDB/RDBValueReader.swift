@@ -9,39 +9,40 @@ struct RDBValueReader {
     func read(from reader: inout RDBReader) throws -> String? {
         switch type {
         case .string: try emitChunk(.string(try reader.text()))
-        case .list: try gather(&reader, RDBChunk.list) { try $1.append($0.text()) }
+        case .list: try readInChunks(&reader, RDBChunk.list) { try $1.append($0.text()) }
         case .ziplistList: try emitChunk(.list(try reader.ziplist()))
-        case .ziplistsList: try gather(&reader, RDBChunk.list) { try $1 += $0.ziplist() }
-        case .packedList: try gather(&reader, RDBChunk.list) { try $1 += Self.quicklistNode(&$0) }
-        case .set: try gather(&reader, RDBChunk.set) { try $1.append($0.text()) }
-        case .numberSet: try emitChunk(.set(try reader.packed(PackedList.numbers)))
-        case .packedSet: try emitChunk(.set(try reader.listpack()))
+        case .ziplistQuicklist: try readInChunks(&reader, RDBChunk.list) { try $1 += $0.ziplist() }
+        case .listpackQuicklist: try readInChunks(&reader, RDBChunk.list) { try $1 += Self.quicklistNode(&$0) }
+        case .set: try readInChunks(&reader, RDBChunk.set) { try $1.append($0.text()) }
+        case .intset: try emitChunk(.set(try reader.packed(PackedList.decodeIntset)))
+        case .listpackSet: try emitChunk(.set(try reader.listpack()))
         case .sortedSet:
-            try gather(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.bits()))) }
-        case .oldSortedSet: try gather(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Self.scoreAsText(&$0))) }
-        case .ziplistSortedSet, .packedSortedSet:
-            let items = type == .packedSortedSet ? try reader.listpack() : try reader.ziplist()
+            try readInChunks(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.bits()))) }
+        case .sortedSetWithTextScores:
+            try readInChunks(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Self.readTextScore(&$0))) }
+        case .ziplistSortedSet, .listpackSortedSet:
+            let items = type == .listpackSortedSet ? try reader.listpack() : try reader.ziplist()
             try emitChunk(
-                .sortedSet(try Self.starts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) }))
-        case .hash: try gather(&reader, RDBChunk.hash) { try $1.append(RDBValue.Field(name: $0.text(), value: $0.text())) }
-        case .zipmapHash: try takePairs(try reader.packed(PackedList.decodeZipmap))
-        case .ziplistHash: try takePairs(try reader.ziplist())
-        case .packedHash: try takePairs(try reader.listpack())
-        case .hashWithTimes:
-            let firstExpiry = try reader.number(byteCount: 8)
-            try gather(&reader, RDBChunk.hash) { try $1.append(Self.field(&$0, after: firstExpiry)) }
-        case .valkeyHashWithTimes:
-            try gather(&reader, RDBChunk.hash) {
+                .sortedSet(try Self.tupleStarts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) }))
+        case .hash: try readInChunks(&reader, RDBChunk.hash) { try $1.append(RDBValue.Field(name: $0.text(), value: $0.text())) }
+        case .zipmapHash: try emitHashFields(try reader.packed(PackedList.decodeZipmap))
+        case .ziplistHash: try emitHashFields(try reader.ziplist())
+        case .listpackHash: try emitHashFields(try reader.listpack())
+        case .hashWithTTLs:
+            let earliestFieldExpiry = try reader.number(byteCount: 8)
+            try readInChunks(&reader, RDBChunk.hash) { try $1.append(Self.field(&$0, after: earliestFieldExpiry)) }
+        case .valkeyHashWithTTLs:
+            try readInChunks(&reader, RDBChunk.hash) {
                 try $1.append(RDBValue.Field(name: $0.text(), value: $0.text(), expiresAt: max($0.number(byteCount: 8), 0)))
             }
-        case .packedHashWithTimes:
+        case .listpackHashWithTTLs:
             _ = try reader.take(8)
             let items = try reader.listpack()
-            let fields: [RDBValue.Field] = try Self.starts(in: items, every: 3).map {
+            let fields: [RDBValue.Field] = try Self.tupleStarts(in: items, every: 3).map {
                 RDBValue.Field(name: items[$0], value: items[$0 + 1], expiresAt: Int64(String(decoding: items[$0 + 2], as: UTF8.self)) ?? 0)
             }
             try emitChunk(.hash(fields))
-        case .oldStream, .stream, .newStream, .streamWithProducers, .streamWithReleasedEntries: try reader.stream(type, emitChunk)
+        case .streamVersion1, .stream, .streamVersion3, .streamWithProducers, .streamWithReleasedEntries: try reader.stream(type, emitChunk)
         case .module: return "a value of the module type \(try reader.skipModuleValue())"
         case .array:
             try Self.skipArray(&reader)
@@ -51,23 +52,23 @@ struct RDBValueReader {
     }
 
     /// Reads a count, and calls `next` that many times. Each call consumes at least one byte, so a wrong count fails early.
-    private func gather<Item>(
+    private func readInChunks<Item>(
         _ reader: inout RDBReader, _ chunk: ([Item]) -> RDBChunk, next: (inout RDBReader, inout [Item]) throws -> Void
     ) throws {
         var items: [Item] = []
-        var start = reader.textByteCount
+        var start = reader.stringByteCount
         for _ in 0..<(try reader.length()) {
             try next(&reader, &items)
-            guard items.count >= RDBChunk.countMax || reader.textByteCount - start >= RDBChunk.bytesMax else { continue }
+            guard items.count >= RDBChunk.countMax || reader.stringByteCount - start >= RDBChunk.bytesMax else { continue }
             try emitChunk(chunk(items))
             items = []
-            start = reader.textByteCount
+            start = reader.stringByteCount
         }
         if !items.isEmpty { try emitChunk(chunk(items)) }
     }
 
-    private func takePairs(_ items: [Bytes]) throws {
-        try emitChunk(.hash(try Self.starts(in: items, every: 2).map { RDBValue.Field(name: items[$0], value: items[$0 + 1]) }))
+    private func emitHashFields(_ items: [Bytes]) throws {
+        try emitChunk(.hash(try Self.tupleStarts(in: items, every: 2).map { RDBValue.Field(name: items[$0], value: items[$0 + 1]) }))
     }
 
     /// Reads a quicklist node: container type 1 holds a single element, and type 2 a listpack.
@@ -78,7 +79,7 @@ struct RDBValueReader {
     }
 
     /// The index at which each pair or triple begins.
-    private static func starts(in items: [Bytes], every step: Int) throws -> StrideTo<Int> {
+    private static func tupleStarts(in items: [Bytes], every step: Int) throws -> StrideTo<Int> {
         try require(items.count.isMultiple(of: step))
         return stride(from: 0, to: items.count, by: step)
     }
@@ -90,17 +91,19 @@ struct RDBValueReader {
 
     private static func score(_ text: ArraySlice<UInt8>) -> Double? { Double(String(decoding: text, as: UTF8.self)) }
 
-    private static func scoreAsText(_ reader: inout RDBReader) throws -> Double? {
+    private static func readTextScore(_ reader: inout RDBReader) throws -> Double? {
         let byteCount = try reader.byte()
         return byteCount == 254 ? .infinity : byteCount == 255 ? -.infinity : score(try reader.take(byteCount))
     }
 
-    /// Reads a hash field. It begins with its expiry's offset from `firstExpiry` plus 1, or with 0 if it has no TTL.
-    private static func field(_ reader: inout RDBReader, after firstExpiry: Int64) throws -> RDBValue.Field {
-        guard firstExpiry >= 0, let distance = Int64(exactly: try reader.length()), distance - 1 <= .max - firstExpiry else {
+    /// Reads a hash field. It begins with its expiry's offset from `earliestFieldExpiry` plus 1, or with 0 if it has no TTL.
+    private static func field(_ reader: inout RDBReader, after earliestFieldExpiry: Int64) throws -> RDBValue.Field {
+        guard earliestFieldExpiry >= 0, let distance = Int64(exactly: try reader.length()), distance - 1 <= .max - earliestFieldExpiry
+        else {
             throw badFormat
         }
-        return try RDBValue.Field(name: reader.text(), value: reader.text(), expiresAt: distance == 0 ? 0 : firstExpiry + (distance - 1))
+        return try RDBValue.Field(
+            name: reader.text(), value: reader.text(), expiresAt: distance == 0 ? 0 : earliestFieldExpiry + (distance - 1))
     }
 
     /// Skips an array: a count, an optional next insertion index, and the elements. Each has an index and a tag; tags 1 and 2 are numbers.

@@ -4,7 +4,7 @@ import DecreeRows
 struct RDBWriter {
     private(set) var bytes: Bytes = []
     /// Whether listpacks use newer servers' shorter back lengths. `hasAmbiguousBackLength` records whether that affected the output.
-    var hasShortBackwardLengths: Bool = false
+    var hasShortBackLengths: Bool = false
     var hasAmbiguousBackLength: Bool = false
 
     mutating func takeBytes() -> Bytes { exchange(&bytes, with: []) }
@@ -47,9 +47,9 @@ struct RDBWriter {
         case .stream(let stream): write(stream)
         case .sortedSet(let members): write(list: members) { $0.write($1) }
         case .hash(let fields):
-            let firstExpiry = fields.firstExpiry
-            if let firstExpiry { write(firstExpiry) }
-            write(list: fields) { $0.write($1, after: firstExpiry) }
+            let earliestFieldExpiry = fields.earliestFieldExpiry
+            if let earliestFieldExpiry { write(earliestFieldExpiry) }
+            write(list: fields) { $0.write($1, after: earliestFieldExpiry) }
         }
     }
 
@@ -58,10 +58,10 @@ struct RDBWriter {
         write(member.score.operand)
     }
 
-    /// Writes a hash field. `firstExpiry` is nil for a format without expiry times.
-    mutating func write(_ field: RDBValue.Field, after firstExpiry: Int64?) {
+    /// Writes a hash field. `earliestFieldExpiry` is nil for a format without expiry times.
+    mutating func write(_ field: RDBValue.Field, after earliestFieldExpiry: Int64?) {
         let time = field.expiresAt ?? 0
-        if let firstExpiry { write(length: time > 0 ? UInt64(clamping: time - firstExpiry) + 1 : 0) }
+        if let earliestFieldExpiry { write(length: time > 0 ? UInt64(clamping: time - earliestFieldExpiry) + 1 : 0) }
         write(text: field.name)
         write(text: field.value)
     }

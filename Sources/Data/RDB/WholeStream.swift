@@ -28,17 +28,17 @@ package struct WholeStream: Hashable, Sendable {
 
     package struct Consumer: Hashable, Sendable {
         package let name: Bytes
-        package let seenAt: UInt64
+        package let lastSeenAt: UInt64
         /// When the consumer last received an entry; 0 if never.
-        package let activeAt: UInt64
+        package let lastActiveAt: UInt64
         /// The total number of pending entries. `pending` may list only the first ones.
         package let pendingCount: UInt64
         package let pending: [Delivery]
 
-        package init(name: Bytes, seenAt: UInt64, activeAt: UInt64, pendingCount: UInt64, pending: [Delivery]) {
+        package init(name: Bytes, lastSeenAt: UInt64, lastActiveAt: UInt64, pendingCount: UInt64, pending: [Delivery]) {
             self.name = name
-            self.seenAt = seenAt
-            self.activeAt = activeAt
+            self.lastSeenAt = lastSeenAt
+            self.lastActiveAt = lastActiveAt
             self.pendingCount = pendingCount
             self.pending = pending
         }
@@ -48,15 +48,15 @@ package struct WholeStream: Hashable, Sendable {
         package let name: Bytes
         package let last: StreamID
         /// How many entries the group has read; nil if that is unknown.
-        package let readCount: UInt64?
+        package let entriesRead: UInt64?
         /// How many entries the group has not read yet; nil if that is unknown.
         package let lag: UInt64?
         package let consumers: [Consumer]
 
-        package init(name: Bytes, last: StreamID, readCount: UInt64?, lag: UInt64?, consumers: [Consumer]) {
+        package init(name: Bytes, last: StreamID, entriesRead: UInt64?, lag: UInt64?, consumers: [Consumer]) {
             self.name = name
             self.last = last
-            self.readCount = readCount
+            self.entriesRead = entriesRead
             self.lag = lag
             self.consumers = consumers
         }
@@ -64,16 +64,16 @@ package struct WholeStream: Hashable, Sendable {
 
     package let last: StreamID
     /// The highest ID that was removed.
-    package let removed: StreamID
+    package let maxDeletedID: StreamID
     /// The number of entries that were ever added.
-    package let addedCount: UInt64
+    package let entriesAdded: UInt64
     package var entries: [Entry]
     package var groups: [Group]
 
-    package init(last: StreamID, removed: StreamID, addedCount: UInt64, entries: [Entry] = [], groups: [Group] = []) {
+    package init(last: StreamID, maxDeletedID: StreamID, entriesAdded: UInt64, entries: [Entry] = [], groups: [Group] = []) {
         self.last = last
-        self.removed = removed
-        self.addedCount = addedCount
+        self.maxDeletedID = maxDeletedID
+        self.entriesAdded = entriesAdded
         self.entries = entries
         self.groups = groups
     }

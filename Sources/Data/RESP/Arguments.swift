@@ -61,13 +61,13 @@ package struct RequestError: Error, Hashable {
     /// The error's code and its text.
     package let text: String
     /// Whether the request is well formed, but exceeds a limit that Redis does not have.
-    package private(set) var isLimit: Bool = false
+    package private(set) var exceedsLimit: Bool = false
 
     package init(_ text: String) { self.text = text }
 
     package init(limit text: String) {
         self.text = text
-        isLimit = true
+        exceedsLimit = true
     }
 
     /// Converts an untyped error. Swift does not infer typed throws for closures, so their errors arrive as `any Error`.

@@ -37,7 +37,7 @@ struct InlineWords {
             let escaped = line[index]
             index += 1
             if escaped == UInt8(ascii: "x"), index + 1 < line.count,
-                let high = Self.hexadecimal(line[index]), let low = Self.hexadecimal(line[index + 1])
+                let high = Self.hexDigitValue(line[index]), let low = Self.hexDigitValue(line[index + 1])
             {
                 bytes.append(high << 4 | low)
                 index += 2
@@ -76,7 +76,7 @@ struct InlineWords {
         }
     }
 
-    private static func hexadecimal(_ byte: UInt8) -> UInt8? {
+    private static func hexDigitValue(_ byte: UInt8) -> UInt8? {
         switch byte {
         case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
         case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10

@@ -27,7 +27,7 @@ package enum Reply: Hashable, Sendable {
     /// Like `pairs`, for members and their scores. RESP3 marks the scores as numbers.
     case scoredMembers(StringList)
     /// Keys and values, alternating. RESP3 has a map, and RESP2 an array of pairs.
-    case keyed([Reply])
+    case mapOrPairs([Reply])
     /// An unsolicited message, or a reply to `SUBSCRIBE` and related commands. RESP2 has an array instead.
     case push([Reply])
     /// A reply already encoded in the client's RESP version.
@@ -56,9 +56,9 @@ package enum Reply: Hashable, Sendable {
         switch self {
         case .simple(let text), .error(let text), .text(let text), .verbatim(let text), .decimal(let text): text.utf8.count + 16
         case .bulk(let bytes), .written(let bytes): bytes.count + 16
-        case .strings(let strings), .stringMap(let strings), .scoredMembers(let strings): 16 + 16 * strings.count + strings.stringBytes
+        case .strings(let strings), .stringMap(let strings), .scoredMembers(let strings): 16 + 16 * strings.count + strings.stringByteCount
         case .integer, .null, .nullArray: 16
-        case .array(let items), .map(let items), .set(let items), .pairs(let items), .keyed(let items), .push(let items):
+        case .array(let items), .map(let items), .set(let items), .pairs(let items), .mapOrPairs(let items), .push(let items):
             items.reduce(16) { $0 + $1.byteCount }
         }
     }

@@ -48,7 +48,7 @@ package struct ReplyReader {
     package init(bulkBytesMax: Int = 16 << 20) { self.bulkBytesMax = bulkBytesMax }
 
     /// The number of received bytes that are not yet part of a complete reply.
-    package var waitingBytes: Int { bytes.count - position }
+    package var unparsedByteCount: Int { bytes.count - position }
 
     package mutating func append(_ more: UnsafeRawBufferPointer) {
         if position == bytes.count {

@@ -37,25 +37,25 @@ struct ArgumentSpan: Sendable {
         case inline
         case bulkHeader
         case bulk(length: Int)
-        case whole
+        case complete
     }
 
     private let limits: Limits
     /// Whether the client is not authenticated yet. Its requests may then be only as large as authentication needs.
-    package var isRestricted = false
+    package var isUnauthenticated = false
     private var stage = Stage.start
     /// The number of bulk strings that are still to come.
-    private var missing = 0
+    private var missingBulkCount = 0
     /// How many bytes of an inline command were already searched for a line feed.
-    private var searched = 0
+    private var searchedByteCount = 0
     /// An inline command's arguments without their quotes. `spans` then refers to these bytes.
     private var inlineBytes: [UInt8]?
     private var spans: [ArgumentSpan] = []
     /// The number of bytes parsed so far, from the request's first one. Once the request is complete, this is its length.
     package private(set) var position = 0
 
-    private static let restrictedArgumentsMax = 10
-    private static let restrictedBytesMax = 16_384
+    private static let unauthenticatedArgumentsMax = 10
+    private static let unauthenticatedBytesMax = 16_384
 
     package init(limits: Limits = Limits()) { self.limits = limits }
 
@@ -69,20 +69,20 @@ struct ArgumentSpan: Sendable {
                     stage = .inline
                     continue
                 }
-                guard let count = try number(in: bytes, of: "multibulk", tooLong: "mbulk") else { return .incomplete }
-                guard count <= (isRestricted ? Self.restrictedArgumentsMax : limits.argumentsMax) else {
+                guard let count = try parseNumber(in: bytes, of: "multibulk", tooLong: "mbulk") else { return .incomplete }
+                guard count <= (isUnauthenticated ? Self.unauthenticatedArgumentsMax : limits.argumentsMax) else {
                     throw ProtocolError(text: "invalid multibulk length")
                 }
                 if count <= 0 { return .empty }
-                missing = count
+                missingBulkCount = count
                 stage = .bulkHeader
             case .inline:
                 return try scanLine(bytes)
             case .bulkHeader:
                 guard position < bytes.count else { return .incomplete }
                 guard bytes[position] == UInt8(ascii: "$") else { throw Self.expectedBulkError(bytes[position]) }
-                guard let length = try number(in: bytes, of: "bulk", tooLong: "bulk") else { return .incomplete }
-                guard length >= 0, length <= (isRestricted ? Self.restrictedBytesMax : limits.requestBytesMax) else {
+                guard let length = try parseNumber(in: bytes, of: "bulk", tooLong: "bulk") else { return .incomplete }
+                guard length >= 0, length <= (isUnauthenticated ? Self.unauthenticatedBytesMax : limits.requestBytesMax) else {
                     throw ProtocolError(text: "invalid bulk length")
                 }
                 guard position + length + 2 <= limits.requestBytesMax else {
@@ -97,9 +97,9 @@ struct ArgumentSpan: Sendable {
                 }
                 spans.append(ArgumentSpan(start: UInt32(position), count: UInt32(length)))
                 position = end + 2
-                missing -= 1
-                stage = missing == 0 ? .whole : .bulkHeader
-            case .whole: return .request
+                missingBulkCount -= 1
+                stage = missingBulkCount == 0 ? .complete : .bulkHeader
+            case .complete: return .request
             }
         }
     }
@@ -126,15 +126,16 @@ struct ArgumentSpan: Sendable {
 
     package mutating func reset() {
         stage = .start
-        missing = 0
-        searched = 0
+        missingBulkCount = 0
+        searchedByteCount = 0
         inlineBytes = nil
         position = 0
         spans.removeAll(keepingCapacity: spans.count <= 64)
     }
 
     /// Parses the count or length after the type byte at `position`, and consumes its CRLF. Returns nil if the line is incomplete.
-    @inline(__always) private mutating func number(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError)
+    @inline(__always) private mutating func parseNumber(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String)
+        throws(ProtocolError)
         -> Int?
     {
         let digits = position + 1
@@ -147,13 +148,15 @@ struct ArgumentSpan: Sendable {
             end &+= 1
         }
         guard value > 0, bytes[end] == UInt8(ascii: "\r"), bytes[end + 1] == UInt8(ascii: "\n") else {
-            return try anyNumber(in: bytes, of: noun, tooLong: tooLong)
+            return try parseNumberSlowPath(in: bytes, of: noun, tooLong: tooLong)
         }
         position = end + 2
         return value
     }
 
-    private mutating func anyNumber(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError) -> Int? {
+    private mutating func parseNumberSlowPath(in bytes: UnsafeRawBufferPointer, of noun: String, tooLong: String) throws(ProtocolError)
+        -> Int?
+    {
         let digits = position + 1
         // The longest valid number has 20 characters, so a much longer one without a CR is an error.
         let searchEnd = min(bytes.count, digits + 32)
@@ -173,9 +176,9 @@ struct ArgumentSpan: Sendable {
 
     private mutating func scanLine(_ bytes: UnsafeRawBufferPointer) throws(ProtocolError) -> Progress {
         let searchEnd = min(bytes.count, limits.inlineBytesMax)
-        var end = searched
+        var end = searchedByteCount
         while end < searchEnd, bytes[end] != UInt8(ascii: "\n") { end += 1 }
-        searched = end
+        searchedByteCount = end
         guard end < searchEnd else {
             if end == limits.inlineBytesMax { throw ProtocolError(text: "too big inline request") }
             return .incomplete
@@ -187,7 +190,7 @@ struct ArgumentSpan: Sendable {
         if words.spans.isEmpty { return .empty }
         inlineBytes = words.bytes
         spans = words.spans
-        stage = .whole
+        stage = .complete
         return .request
     }
 

@@ -24,7 +24,7 @@ package struct StringList: RandomAccessCollection, Sendable {
     }
 
     /// The sum of the strings' lengths.
-    package var stringBytes: Int {
+    package var stringByteCount: Int {
         switch storage {
         case .separate(let strings): strings.reduce(0) { $0 + ($1?.count ?? 0) }
         case .packed(let bytes, _): bytes.count
@@ -93,14 +93,14 @@ package struct StringList: RandomAccessCollection, Sendable {
         }
 
         package mutating func append(copying string: UnsafeRawBufferPointer) {
-            guard packs(string.count) else { return separate.append([UInt8](string)) }
+            guard canPack(string.count) else { return separate.append([UInt8](string)) }
             bytes.append(contentsOf: string)
             ends.append(bytes.count)
             if ends.count == Self.sampleCount { reserveForExpectedCount() }
         }
 
         package mutating func append(_ string: [UInt8]?) {
-            guard let string, packs(string.count) else { return separate.append(string) }
+            guard let string, canPack(string.count) else { return separate.append(string) }
             string.withUnsafeBytes { append(copying: $0) }
         }
 
@@ -110,7 +110,7 @@ package struct StringList: RandomAccessCollection, Sendable {
             bytes.reserveCapacity(Swift.min(bytes.count * expectedCount / Self.sampleCount / 4 * 5, Self.reservedBytesMax))
         }
 
-        private func packs(_ byteCount: Int) -> Bool { separate.isEmpty && byteCount <= Self.packedStringBytesMax }
+        private func canPack(_ byteCount: Int) -> Bool { separate.isEmpty && byteCount <= Self.packedStringBytesMax }
     }
 }
 

@@ -20,39 +20,39 @@ package struct Database: Hashable, Sendable {
     }
 
     /// No text ends with this marker, since 0xFF is not valid in UTF-8. The leading 0 hides the suffix in SQLite's shell.
-    private static let mark: [UInt8] = [0x00, 0xFF, 0x64, 0x62, 0xFF]
+    private static let marker: [UInt8] = [0x00, 0xFF, 0x64, 0x62, 0xFF]
 
-    private static let suffixCount: Int = mark.count + 1
+    private static let suffixLength: Int = marker.count + 1
 
     /// Returns the database number if the key's first `end` bytes end with the marker and a number.
-    private static func markedNumber(of key: [UInt8], end: Int) -> UInt8? {
-        guard end > 0, key[end - 1] < count, end >= suffixCount, key[(end - suffixCount)..<(end - 1)].elementsEqual(mark) else {
+    private static func numberInSuffix(of key: [UInt8], end: Int) -> UInt8? {
+        guard end > 0, key[end - 1] < count, end >= suffixLength, key[(end - suffixLength)..<(end - 1)].elementsEqual(marker) else {
             return nil
         }
         return key[end - 1]
     }
 
     /// Whether the key ends with the suffix of a database other than 0, followed by any number of escapes.
-    private static func isMarked(_ key: [UInt8]) -> Bool {
+    private static func hasDatabaseSuffix(_ key: [UInt8]) -> Bool {
         var end = key.count
-        while let number = markedNumber(of: key, end: end) {
+        while let number = numberInSuffix(of: key, end: end) {
             if number > 0 { return true }
-            end -= suffixCount
+            end -= suffixLength
         }
         return false
     }
 
     /// Whether a stored key is an escaped key of database 0.
-    package static func isEscaped(_ key: [UInt8]) -> Bool { key.last == 0 && isMarked(key) }
+    package static func isEscaped(_ key: [UInt8]) -> Bool { key.last == 0 && hasDatabaseSuffix(key) }
 
     /// The database to which a stored key belongs.
-    package init(of key: [UInt8]) { self.init(number: Self.markedNumber(of: key, end: key.count) ?? 0) }
+    package init(of key: [UInt8]) { self.init(number: Self.numberInSuffix(of: key, end: key.count) ?? 0) }
 
     /// Converts a client's key to its stored form.
-    package func stored(_ name: [UInt8]) -> [UInt8] { number == 0 && !Self.isMarked(name) ? name : name + Self.mark + [number] }
+    package func stored(_ name: [UInt8]) -> [UInt8] { number == 0 && !Self.hasDatabaseSuffix(name) ? name : name + Self.marker + [number] }
 
     /// Converts a stored key back to the client's key.
-    package static func name(of key: [UInt8]) -> [UInt8] { isMarked(key) ? Array(key.dropLast(suffixCount)) : key }
+    package static func name(of key: [UInt8]) -> [UInt8] { hasDatabaseSuffix(key) ? Array(key.dropLast(suffixLength)) : key }
 }
 
 /// The number of keys in each database except database 0.

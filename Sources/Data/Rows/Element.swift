@@ -95,8 +95,8 @@ extension [UInt8] {
     }
 
     /// The first eight bytes as a big-endian number, padded with zeros. Of two keys, the one with the smaller number sorts first.
-    var leadingNumber: UInt64 {
-        count >= 8 ? orderedNumber() : reduce(0) { $0 << 8 | UInt64($1) } << (8 * UInt64(8 - count))
+    var sortPrefix: UInt64 {
+        count >= 8 ? bigEndianNumber() : reduce(0) { $0 << 8 | UInt64($1) } << (8 * UInt64(8 - count))
     }
 
     /// Encodes the number in eight big-endian bytes, which sort as the numbers do.
@@ -132,7 +132,7 @@ extension [UInt8] {
     }
 
     /// Decodes the number that `init(ordered:)` wrote at `offset`. Returns 0 if there are not enough bytes.
-    package func orderedNumber(at offset: Int = 0) -> UInt64 {
+    package func bigEndianNumber(at offset: Int = 0) -> UInt64 {
         guard offset >= 0, offset + 8 <= count else { return 0 }
         return withUnsafeBytes { UInt64(bigEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
     }

@@ -8,7 +8,7 @@ package enum Expiry: Hashable, Sendable {
 }
 
 /// Whether a row has expired.
-package func isDue(_ expiresAt: UInt64?, at time: UInt64) -> Bool { expiresAt.map { $0 <= time } ?? false }
+package func hasExpiryPassed(_ expiresAt: UInt64?, at time: UInt64) -> Bool { expiresAt.map { $0 <= time } ?? false }
 
 /// For a hash with field TTLs, the row's expiry is the earliest of its fields' and its own, so that the leader finds the hash in time. The
 /// hash's `details` then hold the earliest field expiry and the key's own expiry (0 for never).

@@ -21,7 +21,7 @@ package struct Glob: Hashable, Sendable {
             switch byte {
             case UInt8(ascii: "*"): if tokens.last != .anyBytes { tokens.append(.anyBytes) }
             case UInt8(ascii: "?"): tokens.append(.anyByte)
-            case UInt8(ascii: "["): tokens.append(.oneOf(Self.takeClass(from: &rest)))
+            case UInt8(ascii: "["): tokens.append(.oneOf(Self.parseClass(from: &rest)))
             case UInt8(ascii: "\\"): tokens.append(.byte(rest.popFirst() ?? byte))
             default: tokens.append(.byte(byte))
             }
@@ -30,11 +30,11 @@ package struct Glob: Hashable, Sendable {
     }
 
     /// The bytes that every match begins with.
-    package var literalPrefix: [UInt8] { Self.literalStart(of: tokens) }
+    package var literalPrefix: [UInt8] { Self.leadingLiterals(of: tokens) }
     /// The bytes that every match ends with, in reverse order.
-    package var reversedLiteralSuffix: [UInt8] { Self.literalStart(of: tokens.reversed()) }
+    package var reversedLiteralSuffix: [UInt8] { Self.leadingLiterals(of: tokens.reversed()) }
 
-    private static func literalStart(of tokens: [Token]) -> [UInt8] {
+    private static func leadingLiterals(of tokens: [Token]) -> [UInt8] {
         var start: [UInt8] = []
         while start.count < tokens.count, case .byte(let byte) = tokens[start.count] { start.append(byte) }
         return start
@@ -49,7 +49,7 @@ package struct Glob: Hashable, Sendable {
             if token < tokens.count, tokens[token] == .anyBytes {
                 token += 1
                 retry = (token, position)
-            } else if token < tokens.count, tokens[token].takes(key[position]) {
+            } else if token < tokens.count, tokens[token].matches(key[position]) {
                 token += 1
                 position += 1
             } else if let (tokenAfter, taken) = retry {
@@ -64,7 +64,7 @@ package struct Glob: Hashable, Sendable {
     }
 
     /// Parses a character class whose `[` is already consumed, up to and including its `]`.
-    private static func takeClass(from rest: inout ArraySlice<UInt8>) -> ByteSet {
+    private static func parseClass(from rest: inout ArraySlice<UInt8>) -> ByteSet {
         var members = ByteSet()
         let isNegated = rest.first == UInt8(ascii: "^")
         if isNegated { rest.removeFirst() }
@@ -84,7 +84,7 @@ package struct Glob: Hashable, Sendable {
 }
 
 extension Glob.Token {
-    fileprivate func takes(_ byte: UInt8) -> Bool {
+    fileprivate func matches(_ byte: UInt8) -> Bool {
         switch self {
         case .byte(let wanted): wanted == byte
         case .anyByte: true
@@ -96,17 +96,17 @@ extension Glob.Token {
 
 /// A set of bytes, with one bit for each.
 private struct ByteSet: Hashable {
-    private var words = SIMD4<UInt64>()
+    private var bitmap = SIMD4<UInt64>()
 
     mutating func insert(_ range: ClosedRange<UInt8>) {
-        for byte in range { words[Int(byte >> 6)] |= 1 << UInt64(byte & 63) }
+        for byte in range { bitmap[Int(byte >> 6)] |= 1 << UInt64(byte & 63) }
     }
 
-    func contains(_ byte: UInt8) -> Bool { words[Int(byte >> 6)] >> UInt64(byte & 63) & 1 == 1 }
+    func contains(_ byte: UInt8) -> Bool { bitmap[Int(byte >> 6)] >> UInt64(byte & 63) & 1 == 1 }
 
     var inverted: ByteSet {
         var others = self
-        others.words = ~words
+        others.bitmap = ~bitmap
         return others
     }
 }

@@ -13,7 +13,7 @@ package struct KeysWithPrefix {
     package init(limit: Int) { self.limit = limit }
 
     /// The page size that `KEYS` requests. It is large if the pattern has a literal prefix, since the first page may then find all matches.
-    package static func pageCount(forPattern pattern: Bytes?) -> Int {
+    package static func pageSize(forPattern pattern: Bytes?) -> Int {
         pattern.map { Glob($0).literalPrefix.isEmpty } == false ? countMax : 1000
     }
 

@@ -30,7 +30,7 @@ package struct LayeredElements {
 
     /// A layer's index, and a cursor at its next entry in the range. The merge compares entries through the cursor, since copying them
     /// would dominate its cost.
-    private struct Source {
+    private struct LayerCursor {
         let layer: Int
         var cursor: SortedMap.Cursor
     }
@@ -40,7 +40,7 @@ package struct LayeredElements {
             found = layers[0].elements(in: range, limit: limit)
             return
         }
-        var sources = layers.indices.compactMap { index in layers[index].cursor(in: range).map { Source(layer: index, cursor: $0) } }
+        var sources = layers.indices.compactMap { index in layers[index].cursor(in: range).map { LayerCursor(layer: index, cursor: $0) } }
         var rest = page[...]
         while found.count < limit {
             guard !sources.isEmpty else {
@@ -49,17 +49,17 @@ package struct LayeredElements {
             }
             // Find the layer with the next key. On a tie the newest layer wins, which is the first one.
             var next = 0
-            for index in sources.indices.dropFirst() where comes(sources[index], before: sources[next], range) { next = index }
+            for index in sources.indices.dropFirst() where isOrdered(sources[index], before: sources[next], range) { next = index }
             let key = layers[sources[next].layer].key(at: sources[next].cursor)
-            while let element = rest.first, comes(element.subkey, before: key, range) {
+            while let element = rest.first, isOrdered(element.subkey, before: key, range) {
                 found.append(element)
                 rest.removeFirst()
                 if found.count == limit { return }
             }
             if rest.first?.subkey == key { rest.removeFirst() }
             if let value = layers[sources[next].layer].value(at: sources[next].cursor) { found.append(Element(subkey: key, value: value)) }
-            let start = sources[next].cursor.start
-            for index in sources.indices.reversed() where sources[index].cursor.start == start {
+            let sortPrefix = sources[next].cursor.sortPrefix
+            for index in sources.indices.reversed() where sources[index].cursor.sortPrefix == sortPrefix {
                 let layer = layers[sources[index].layer]
                 guard index == next || layer.key(at: sources[index].cursor) == key else { continue }
                 if !layer.advance(&sources[index].cursor, isReversed: range.isReversed) { sources.remove(at: index) }
@@ -67,14 +67,14 @@ package struct LayeredElements {
         }
     }
 
-    private func comes(_ source: Source, before other: Source, _ range: ElementRange) -> Bool {
-        let start = source.cursor.start
-        let otherStart = other.cursor.start
-        if start != otherStart { return range.isReversed ? start > otherStart : start < otherStart }
-        return comes(layers[source.layer].key(at: source.cursor), before: layers[other.layer].key(at: other.cursor), range)
+    private func isOrdered(_ source: LayerCursor, before other: LayerCursor, _ range: ElementRange) -> Bool {
+        let sortPrefix = source.cursor.sortPrefix
+        let otherPrefix = other.cursor.sortPrefix
+        if sortPrefix != otherPrefix { return range.isReversed ? sortPrefix > otherPrefix : sortPrefix < otherPrefix }
+        return isOrdered(layers[source.layer].key(at: source.cursor), before: layers[other.layer].key(at: other.cursor), range)
     }
 
-    private func comes(_ subkey: [UInt8], before other: [UInt8], _ range: ElementRange) -> Bool {
+    private func isOrdered(_ subkey: [UInt8], before other: [UInt8], _ range: ElementRange) -> Bool {
         range.isReversed ? other.precedes(subkey) : subkey.precedes(other)
     }
 }

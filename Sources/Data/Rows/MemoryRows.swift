@@ -18,7 +18,7 @@ package struct MemoryRows: Rows, Sendable {
     package private(set) var largestID: UInt64 = 0
     package private(set) var others = OtherDatabaseKeyCounts()
     /// Each key's row id. Never iterate over this dictionary: its order changes from run to run.
-    private var ids: [[UInt8]: UInt64] = [:]
+    private var rowIDsByKey: [[UInt8]: UInt64] = [:]
     private var elements: [UInt64: SortedMap] = [:]
     private var flushed = FlushedRows()
 
@@ -34,12 +34,12 @@ package struct MemoryRows: Rows, Sendable {
 
     package mutating func advance(to time: UInt64) { self.time = max(self.time, time) }
 
-    package mutating func forgetTime() { time = 0 }
+    package mutating func clearTime() { time = 0 }
 
     package mutating func hide(_ flushed: FlushedRows) { self.flushed = flushed }
 
     package func value(of key: [UInt8]) throws -> [UInt8]? {
-        guard let row = existing(key) else { return nil }
+        guard let row = liveRow(key) else { return nil }
         guard row.kind == nil else { throw WrongKind() }
         return row.value
     }
@@ -47,7 +47,7 @@ package struct MemoryRows: Rows, Sendable {
     package func length(of key: [UInt8]) throws -> Int? { try value(of: key)?.count }
 
     package func state(of key: [UInt8]) -> KeyState? {
-        existing(key).map { KeyState(modifiedSlot: $0.modifiedSlot, expiresAt: $0.keyExpiresAt, kind: $0.kind) }
+        liveRow(key).map { KeyState(modifiedSlot: $0.modifiedSlot, expiresAt: $0.keyExpiresAt, kind: $0.kind) }
     }
 
     package mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) {
@@ -58,7 +58,7 @@ package struct MemoryRows: Rows, Sendable {
         var keyExpiresAt: UInt64? = if case .at(let instant) = expiry { instant } else { nil }
         let kind = content.kind
         if let index = self.index(of: key) {
-            if isGone(rows[index]) || rows[index].kind != kind {
+            if isExpiredOrFlushed(rows[index]) || rows[index].kind != kind {
                 _ = remove(key)
             } else {
                 if expiry == .unchanged { keyExpiresAt = rows[index].keyExpiresAt }
@@ -72,7 +72,7 @@ package struct MemoryRows: Rows, Sendable {
         let (value, expiresAt) = content.row(expiresAt: keyExpiresAt)
         largestID += 1
         others.add(1, of: key)
-        ids[key] = largestID
+        rowIDsByKey[key] = largestID
         rows.append(
             Row(id: largestID, key: key, value: value.bytes, kind: kind, createdSlot: slot, modifiedSlot: slot, expiresAt: expiresAt))
     }
@@ -84,30 +84,32 @@ package struct MemoryRows: Rows, Sendable {
     }
 
     private mutating func removeRow(_ key: [UInt8], _ index: Int) -> Bool {
-        let existed = !isGone(rows[index])
+        let existed = !isExpiredOrFlushed(rows[index])
         others.add(-1, of: key)
-        ids[key] = nil
+        rowIDsByKey[key] = nil
         rows.remove(at: index)
         return existed
     }
 
     package mutating func removeAll() {
         elements = [:]
-        ids = [:]
+        rowIDsByKey = [:]
         rows = []
         others = OtherDatabaseKeyCounts()
     }
 
-    private func existing(_ key: [UInt8]) -> Row? { row(of: key).flatMap { isGone($0) ? nil : $0 } }
+    private func liveRow(_ key: [UInt8]) -> Row? { row(of: key).flatMap { isExpiredOrFlushed($0) ? nil : $0 } }
 
-    private func isGone(_ row: Row) -> Bool { isDue(row.keyExpiresAt, at: time) || flushed.contains(row.id, of: row.key) }
+    private func isExpiredOrFlushed(_ row: Row) -> Bool {
+        hasExpiryPassed(row.keyExpiresAt, at: time) || flushed.contains(row.id, of: row.key)
+    }
 
     package func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: [UInt8])] {
         guard id < largestID else { return [] }
         return rows[firstIndex(notBelow: id + 1)...].prefix(max(limit, 0)).map { ($0.id, $0.key) }
     }
 
-    private func index(of key: [UInt8]) -> Int? { ids[key].map(firstIndex(notBelow:)) }
+    private func index(of key: [UInt8]) -> Int? { rowIDsByKey[key].map(firstIndex(notBelow:)) }
 
     private func firstIndex(notBelow id: UInt64) -> Int {
         var low = 0
@@ -128,7 +130,7 @@ extension MemoryRows.Row {
 
 extension MemoryRows {
     package func collection(of key: [UInt8]) throws -> Collection? {
-        guard let row = existing(key) else { return nil }
+        guard let row = liveRow(key) else { return nil }
         guard let collection = row.collection else { throw WrongKind() }
         return collection
     }
@@ -156,10 +158,10 @@ extension MemoryRows {
         }
     }
 
-    package var nextCollection: UInt64 { largestID + 1 }
-    package var countsWork: Bool { false }
+    package var nextCollectionID: UInt64 { largestID + 1 }
+    package var isWorkCounted: Bool { false }
 
-    package mutating func reserveCollection() -> UInt64 {
+    package mutating func reserveCollectionID() -> UInt64 {
         largestID += 1
         return largestID
     }

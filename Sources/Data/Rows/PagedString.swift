@@ -24,11 +24,11 @@ package struct PagedString: Sendable {
 
     /// The page size, a multiple of `blockBytes`.
     private static let pageBytes: Int = 4096
-    private static let groupPages: Int = 64
+    private static let pagesPerGroup: Int = 64
     /// The digest is computed per block, so this size is part of the log's format.
     private static let blockBytes: Int = 128
 
-    /// The pages, in groups of `groupPages`. All groups and pages but the last are full.
+    /// The pages, in groups of `pagesPerGroup`. All groups and pages but the last are full.
     private var groups: [[Bytes]] = []
     package private(set) var count: Int = 0
     /// The hash of the string (`StringValue.digest`), updated on each write.
@@ -48,7 +48,7 @@ package struct PagedString: Sendable {
     /// The page that holds this position, and where the page starts.
     func page(at offset: Int) -> (start: Int, bytes: Bytes) {
         let number = offset / Self.pageBytes
-        return (number * Self.pageBytes, groups[number / Self.groupPages][number % Self.groupPages])
+        return (number * Self.pageBytes, groups[number / Self.pagesPerGroup][number % Self.pagesPerGroup])
     }
 
     /// Returns what `Checksum.of` would for the whole string.
@@ -77,7 +77,7 @@ package struct PagedString: Sendable {
             let laterPages = group < later.groups.count ? later.groups[group] : []
             guard !pages.sharesStorage(with: laterPages) else { continue }
             for index in pages.indices where index >= laterPages.count || !pages[index].sharesStorage(with: laterPages[index]) {
-                let offset = (group * Self.groupPages + index) * Self.pageBytes
+                let offset = (group * Self.pagesPerGroup + index) * Self.pageBytes
                 Self.addBlocks(of: pages[index], at: offset, unlike: index < laterPages.count ? laterPages[index] : [], to: &undo)
             }
         }
@@ -85,7 +85,7 @@ package struct PagedString: Sendable {
     }
 
     private mutating func write(_ part: ArraySlice<UInt8>, inPage number: Int, at start: Int) {
-        let (group, index): (Int, Int) = number.quotientAndRemainder(dividingBy: Self.groupPages)
+        let (group, index): (Int, Int) = number.quotientAndRemainder(dividingBy: Self.pagesPerGroup)
         if group == groups.count { groups.append([]) }
         if index == groups[group].count { groups[group].append([]) }
         var page = exchange(&groups[group][index], with: [])

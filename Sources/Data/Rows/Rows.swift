@@ -47,7 +47,7 @@ package protocol ReadableRows {
     /// The first elements of the range, at most `limit`.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
     /// Announces a read of at least `elementCount` elements. Throws `TooMuchWork` up front if the read would be abandoned halfway.
-    func expectToRead(elementCount: UInt64) throws(TooMuchWork)
+    func announceRead(elementCount: UInt64) throws(TooMuchWork)
     /// Passes each element of the range to `body` without copying it, until `body` returns false. `body` must not read the rows. Returns
     /// false, without calling `body`, if these rows do not support this. The caller then uses `elements`.
     func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool
@@ -55,9 +55,9 @@ package protocol ReadableRows {
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element?
     /// Whether a `WorkLimit` may be counting the calls to these rows. If so, a write must not optimize any call away: the count decides
     /// where its steps end, which must be the same on every replica.
-    var countsWork: Bool { get }
+    var isWorkCounted: Bool { get }
     /// The id that the next new collection gets.
-    var nextCollection: UInt64 { get }
+    var nextCollectionID: UInt64 { get }
     /// Returns false only if none of these keys has had a row with an id above `id`. The result may differ between replicas, so writes must
     /// not call this.
     func mayHaveCreated(_ keys: [Key], after id: UInt64) -> Bool
@@ -67,7 +67,7 @@ package protocol ReadableRows {
 package protocol Rows: ReadableRows {
     mutating func advance(to time: UInt64)
     /// Clears the time, so that no key counts as expired until the next `advance`. That call must follow within the same command.
-    mutating func forgetTime()
+    mutating func clearTime()
     /// If the key exists, replaces its value, expiry and modified slot; the row keeps its id and created slot. Otherwise inserts a row with
     /// the id `largestID + 1`.
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws
@@ -92,7 +92,7 @@ package protocol Rows: ReadableRows {
     /// Removes the elements of a collection whose row has been released.
     mutating func removeElements(of collection: Collection)
     /// Reserves the id for a collection whose key is written later.
-    mutating func reserveCollection() -> UInt64
+    mutating func reserveCollectionID() -> UInt64
     /// Records that a write removed expired fields, or a key whose expiry it set in the past. A table counts removed expired rows by
     /// itself.
     mutating func note(expired: ExpiredCounts)
@@ -106,7 +106,7 @@ extension Rows {
 
     /// Sets the rows' time. Unlike `advance`, it may move the time back.
     package mutating func setTime(to time: UInt64) {
-        forgetTime()
+        clearTime()
         advance(to: time)
     }
 
@@ -120,7 +120,7 @@ extension Rows {
     package mutating func removeAll(in database: Database, usesIndex: Bool) throws {
         let size = size(of: database)
         if size == count { return removeAll() }
-        if size > 0 { try removeEach(in: database, usesIndex: usesIndex) }
+        if size > 0 { try removeRowsOneByOne(in: database, usesIndex: usesIndex) }
     }
 
     /// Writes an element, or removes it if `value` is nil, and updates the collection's hash. The caller must write the collection's row.
@@ -135,7 +135,7 @@ extension Rows {
         }
     }
 
-    mutating func removeEach(in database: Database, usesIndex: Bool) throws {
+    mutating func removeRowsOneByOne(in database: Database, usesIndex: Bool) throws {
         let indexed = usesIndex ? database : nil
         var page = try keys(after: 0, limit: scanCountMax, onlyIn: indexed)
         while let last = page.last {
@@ -155,11 +155,11 @@ extension ReadableRows {
     }
 
     package func keys(in database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
-        try searchAllRows(for: database, after: id, limit: limit)
+        try keysByFullScan(for: database, after: id, limit: limit)
     }
 
     /// Like `keys(in:after:limit:)`, but without an index.
-    package func searchAllRows(for database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
+    package func keysByFullScan(for database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
         var found: [(id: UInt64, key: Key)] = []
         var position = id
         while found.count < limit, case let page = try keys(after: position, limit: scanCountMax), let last = page.last {
@@ -179,9 +179,9 @@ extension ReadableRows {
         return found.keys
     }
 
-    package var countsWork: Bool { true }
+    package var isWorkCounted: Bool { true }
 
-    package func expectToRead(elementCount: UInt64) throws(TooMuchWork) {}
+    package func announceRead(elementCount: UInt64) throws(TooMuchWork) {}
 
     package func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool { false }
 

@@ -15,7 +15,7 @@ package struct Score: Hashable, Sendable {
     /// The score as it is stored in the value of a member's element.
     package var bytes: [UInt8] { [UInt8](ordered: number.bitPattern) }
 
-    package init(bytes: [UInt8]) { number = Double(bitPattern: bytes.orderedNumber()) }
+    package init(bytes: [UInt8]) { number = Double(bitPattern: bytes.bigEndianNumber()) }
 
     /// An integer that sorts as the score does. 0 and -0 map to the same integer.
     package var sortKey: UInt64 {
@@ -37,7 +37,7 @@ extension Score: CustomStringConvertible {
     package var description: String {
         if number.isInfinite { return number < 0 ? "-inf" : "inf" }
         if number == number.rounded(), abs(number) < 0x1p63 { return number.sign == .minus && number == 0 ? "-0" : String(Int64(number)) }
-        let (digits, power) = Self.decimal(abs(number))
+        let (digits, power) = Self.shortestDigits(abs(number))
         let sign = number < 0 ? "-" : ""
         let exponent = power + digits.count - 1
         if power >= 0, exponent < digits.count + 7 { return sign + digits + String(repeating: "0", count: power) }
@@ -51,7 +51,7 @@ extension Score: CustomStringConvertible {
     }
 
     /// Returns the shortest digits, without leading or trailing zeros, and the power of ten of the last digit.
-    private static func decimal(_ number: Double) -> (digits: String, power: Int) {
+    private static func shortestDigits(_ number: Double) -> (digits: String, power: Int) {
         let parts = "\(number)".split(separator: "e")
         var power = parts.count > 1 ? Int(parts[1]) ?? 0 : 0
         let halves = parts[0].split(separator: ".", omittingEmptySubsequences: false)

@@ -12,61 +12,61 @@ package struct SortedMap: Sendable {
         fileprivate var offset: Int
     }
 
-    /// A sorted run of entries. `starts` stores each key's `leadingNumber` contiguously. Most keys differ in it, so a search reads few full
+    /// A sorted run of entries. `sortPrefixes` stores each key's `sortPrefix` contiguously. Most keys differ in it, so a search reads few full
     /// keys.
     fileprivate struct Block: Sendable {
         private(set) var entries: [Entry]
-        private(set) var starts: [UInt64]
+        private(set) var sortPrefixes: [UInt64]
 
-        init(_ entries: [Entry], starts: [UInt64]) {
+        init(_ entries: [Entry], sortPrefixes: [UInt64]) {
             self.entries = entries
-            self.starts = starts
+            self.sortPrefixes = sortPrefixes
         }
 
         /// Creates a block with one entry. It reserves little capacity, since most maps belong to one transaction and stay small.
         init(_ first: Entry) {
-            self.init([], starts: [])
+            self.init([], sortPrefixes: [])
             entries.reserveCapacity(2)
-            starts.reserveCapacity(2)
+            sortPrefixes.reserveCapacity(2)
             entries.append(first)
-            starts.append(first.key.leadingNumber)
+            sortPrefixes.append(first.key.sortPrefix)
         }
 
         mutating func set(_ value: Value, at offset: Int) { entries[offset].value = value }
 
         mutating func insert(_ entry: Entry, at offset: Int) {
             entries.insert(entry, at: offset)
-            starts.insert(entry.key.leadingNumber, at: offset)
+            sortPrefixes.insert(entry.key.sortPrefix, at: offset)
         }
 
         mutating func remove(at offset: Int) {
             entries.remove(at: offset)
-            starts.remove(at: offset)
+            sortPrefixes.remove(at: offset)
         }
 
         /// Removes and returns the entries from `offset` on.
         mutating func removeRest(from offset: Int) -> Block {
-            let restStarts = Array(starts[offset...])
-            starts.removeLast(restStarts.count)
+            let restPrefixes = Array(sortPrefixes[offset...])
+            sortPrefixes.removeLast(restPrefixes.count)
             // Move the entries. Copying would retain each key and value, and few of those are in the CPU cache.
             var rest: [Entry] = []
-            rest.reserveCapacity(restStarts.count)
+            rest.reserveCapacity(restPrefixes.count)
             while entries.count > offset { rest.append(entries.removeLast()) }
             rest.reverse()
-            return Block(rest, starts: restStarts)
+            return Block(rest, sortPrefixes: restPrefixes)
         }
     }
 
     private var blocks: [Block] = []
-    /// The `leadingNumber` of each block's last key. The last block needs none, so a small map allocates nothing here.
-    private var ends: [UInt64] = []
+    /// The `sortPrefix` of each block's last key. The last block needs none, so a small map allocates nothing here.
+    private var lastSortPrefixes: [UInt64] = []
     package private(set) var count = 0
     /// The number of tombstones.
     package private(set) var tombstoneCount: Int = 0
     /// The total size of all keys and values.
     package private(set) var byteCount: Int = 0
 
-    private static var blockMax: Int { 128 }
+    private static var entriesPerBlockMax: Int { 128 }
 
     package init() {}
 
@@ -75,9 +75,9 @@ package struct SortedMap: Sendable {
         return entry.value
     }
 
-    /// Returns the entry at `position` if it has this key. Comparing `leadingNumber` first usually avoids loading another key's bytes.
+    /// Returns the entry at `position` if it has this key. Comparing `sortPrefix` first usually avoids loading another key's bytes.
     private func entry(of key: [UInt8], at position: Position) -> Entry? {
-        guard position.block < blocks.count, start(at: position) == key.leadingNumber else { return nil }
+        guard position.block < blocks.count, sortPrefix(at: position) == key.sortPrefix else { return nil }
         let entry = blocks[position.block].entries[position.offset]
         return entry.key.isSame(as: key) ? entry : nil
     }
@@ -85,7 +85,7 @@ package struct SortedMap: Sendable {
     /// Inserts or replaces the key's value. Returns the previous value, if any.
     @discardableResult
     package mutating func update(_ value: Value, for key: [UInt8]) -> Value? {
-        add(1, of: (key, value))
+        addToTotals(1, of: (key, value))
         guard !blocks.isEmpty else {
             blocks = [Block((key, value))]
             return nil
@@ -93,7 +93,7 @@ package struct SortedMap: Sendable {
         var position = position(notBelow: key)
         if let entry = entry(of: key, at: position) {
             blocks[position.block].set(value, at: position.offset)
-            add(-1, of: entry)
+            addToTotals(-1, of: entry)
             return entry.value
         }
         // A key between two blocks, or after the last one, goes to the end of the earlier block.
@@ -101,8 +101,8 @@ package struct SortedMap: Sendable {
             position = Position(block: position.block - 1, offset: blocks[position.block - 1].entries.count)
         }
         blocks[position.block].insert((key, value), at: position.offset)
-        updateEnd(of: position.block)
-        if blocks[position.block].entries.count > Self.blockMax { split(position.block, at: position.offset) }
+        updateLastSortPrefix(of: position.block)
+        if blocks[position.block].entries.count > Self.entriesPerBlockMax { split(position.block, at: position.offset) }
         return nil
     }
 
@@ -113,15 +113,15 @@ package struct SortedMap: Sendable {
         blocks[position.block].remove(at: position.offset)
         if blocks[position.block].entries.isEmpty {
             blocks.remove(at: position.block)
-            if !ends.isEmpty { ends.remove(at: min(position.block, ends.count - 1)) }
+            if !lastSortPrefixes.isEmpty { lastSortPrefixes.remove(at: min(position.block, lastSortPrefixes.count - 1)) }
         } else {
-            updateEnd(of: position.block)
+            updateLastSortPrefix(of: position.block)
         }
-        add(-1, of: entry)
+        addToTotals(-1, of: entry)
         return entry.value
     }
 
-    private mutating func add(_ sign: Int, of entry: Entry) {
+    private mutating func addToTotals(_ sign: Int, of entry: Entry) {
         count += sign
         byteCount += sign * (entry.key.count + (entry.value?.count ?? 0))
         if entry.value == nil { tombstoneCount += sign }
@@ -131,23 +131,25 @@ package struct SortedMap: Sendable {
     private mutating func split(_ block: Int, at offset: Int) {
         let count = blocks[block].entries.count
         blocks.insert(blocks[block].removeRest(from: offset == count - 1 ? offset : count / 2), at: block + 1)
-        ends.insert(0, at: block)
-        updateEnd(of: block)
+        lastSortPrefixes.insert(0, at: block)
+        updateLastSortPrefix(of: block)
     }
 
-    private mutating func updateEnd(of block: Int) {
-        if block < ends.count { ends[block] = blocks[block].starts[blocks[block].starts.count - 1] }
+    private mutating func updateLastSortPrefix(of block: Int) {
+        if block < lastSortPrefixes.count { lastSortPrefixes[block] = blocks[block].sortPrefixes[blocks[block].sortPrefixes.count - 1] }
     }
 
     // MARK: Order
 
     /// The position of the first entry whose key is not below `key`. If there is none, the position after the last entry.
     package func position(notBelow key: [UInt8]) -> Position {
-        let start = key.leadingNumber
-        let block = Self.firstIndex(in: ends, notBelow: start) { blocks[$0].entries[blocks[$0].entries.count - 1].key.precedes(key) }
+        let sortPrefix = key.sortPrefix
+        let block = Self.firstIndex(in: lastSortPrefixes, notBelow: sortPrefix) {
+            blocks[$0].entries[blocks[$0].entries.count - 1].key.precedes(key)
+        }
         guard block < blocks.count else { return Position(block: block, offset: 0) }
-        let offset = Self.firstIndex(in: blocks[block].starts, notBelow: start) { blocks[block].entries[$0].key.precedes(key) }
-        return offset < blocks[block].starts.count ? Position(block: block, offset: offset) : Position(block: block + 1, offset: 0)
+        let offset = Self.firstIndex(in: blocks[block].sortPrefixes, notBelow: sortPrefix) { blocks[block].entries[$0].key.precedes(key) }
+        return offset < blocks[block].sortPrefixes.count ? Position(block: block, offset: offset) : Position(block: block + 1, offset: 0)
     }
 
     /// Binary search. `isBelow` breaks ties between equal numbers.
@@ -185,8 +187,8 @@ package struct SortedMap: Sendable {
         fileprivate(set) var position: Position
         /// The position of the final entry to visit.
         fileprivate let last: Position
-        /// The `leadingNumber` of the current key.
-        fileprivate(set) var start: UInt64
+        /// The `sortPrefix` of the current key.
+        fileprivate(set) var sortPrefix: UInt64
     }
 
     /// Returns a cursor at the range's first entry, or nil if the range has none.
@@ -195,10 +197,10 @@ package struct SortedMap: Sendable {
         let last = before(position(notBelow: range.upper))
         guard (first.block, first.offset) <= (last.block, last.offset), last.block >= 0 else { return nil }
         let position = range.isReversed ? last : first
-        return Cursor(position: position, last: range.isReversed ? first : last, start: start(at: position))
+        return Cursor(position: position, last: range.isReversed ? first : last, sortPrefix: sortPrefix(at: position))
     }
 
-    private func start(at position: Position) -> UInt64 { blocks[position.block].starts[position.offset] }
+    private func sortPrefix(at position: Position) -> UInt64 { blocks[position.block].sortPrefixes[position.offset] }
 
     func key(at cursor: Cursor) -> [UInt8] { blocks[cursor.position.block].entries[cursor.position.offset].key }
     func value(at cursor: Cursor) -> Value { blocks[cursor.position.block].entries[cursor.position.offset].value }
@@ -207,7 +209,7 @@ package struct SortedMap: Sendable {
     func advance(_ cursor: inout Cursor, isReversed: Bool) -> Bool {
         guard cursor.position != cursor.last else { return false }
         cursor.position = isReversed ? before(cursor.position) : after(cursor.position)
-        cursor.start = start(at: cursor.position)
+        cursor.sortPrefix = sortPrefix(at: cursor.position)
         return true
     }
 

@@ -6,7 +6,7 @@ package struct StagedChanges: Sendable {
         /// Nil if the key does not exist any more.
         var row: (content: RowContent, state: KeyState)?
         /// Whether the key's old row must be removed, even if the key is written again.
-        var replaces: Bool
+        var removesOldRow: Bool
     }
 
     /// New collections get temporary ids from this one up. `commit` assigns their real ids.
@@ -14,38 +14,38 @@ package struct StagedChanges: Sendable {
 
     /// Ordered by each key's first change, so that every replica commits the changes in the same order.
     private(set) var rows: [Change] = []
-    private var indexes = KeyListIndex()
+    private var keyIndex = KeyListIndex()
     var elements: [UInt64: SortedMap] = [:]
     /// Collections of the base whose elements must be removed.
-    var removed: [Collection] = []
+    var removedCollections: [Collection] = []
     /// Whether all rows of the base are removed.
     var isCleared: Bool = false
     var expired = ExpiredCounts()
 
-    func index(of key: Key) -> Int? { indexes.position(of: key, among: rows.count) { rows[$0].key } }
+    func index(of key: Key) -> Int? { keyIndex.position(of: key, among: rows.count) { rows[$0].key } }
 
-    mutating func record(_ key: Key, _ row: (content: RowContent, state: KeyState)?, replaces: Bool) {
+    mutating func record(_ key: Key, _ row: (content: RowContent, state: KeyState)?, removesOldRow: Bool) {
         if let index = index(of: key) {
             rows[index].row = row
-            if replaces { rows[index].replaces = true }
+            if removesOldRow { rows[index].removesOldRow = true }
             return
         }
         if rows.isEmpty { rows.reserveCapacity(4) }
-        rows.append(Change(key: key, row: row, replaces: replaces))
-        indexes.update(count: rows.count) { [rows] in rows[$0].key }
+        rows.append(Change(key: key, row: row, removesOldRow: removesOldRow))
+        keyIndex.update(count: rows.count) { [rows] in rows[$0].key }
     }
 
     package func commit(to table: inout some Rows, slot: UInt64) throws {
         if isCleared { table.removeAll() }
         if !expired.isEmpty { table.note(expired: expired) }
         for change in rows {
-            if change.replaces {
+            if change.removesOldRow {
                 // Remove only the row of a collection: after a rename, its elements belong to another key. They are removed separately.
                 if try table.state(of: change.key)?.kind == nil { _ = try table.remove(change.key) } else { try table.release(change.key) }
             }
             if let row = change.row { try write(row, at: change.key, to: &table, slot) }
         }
-        for collection in removed { table.removeElements(of: collection) }
+        for collection in removedCollections { table.removeElements(of: collection) }
     }
 
     private func write(_ row: (content: RowContent, state: KeyState), at key: Key, to table: inout some Rows, _ slot: UInt64) throws {
@@ -58,7 +58,7 @@ package struct StagedChanges: Sendable {
         if collection.id >= Self.firstTemporaryID {
             // Remove any expired row of the key first, since that row would take the new id.
             _ = try table.remove(key)
-            collection.id = table.nextCollection
+            collection.id = table.nextCollectionID
         }
         for (subkey, value) in changed.entries {
             if let value {

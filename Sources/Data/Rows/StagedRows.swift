@@ -7,11 +7,11 @@ package struct StagedRows: Rows {
     package private(set) var changes = StagedChanges()
     private var createdCollectionCount: UInt64 = 0
     /// The net number of keys that the changes add. After `removeAll`, it counts from zero.
-    private var addedCount: Int64 = 0
-    /// Like `addedCount`, for each database except database 0.
-    private var addedOthers = OtherDatabaseKeyCounts()
+    private var addedKeyCount: Int64 = 0
+    /// Like `addedKeyCount`, for each database except database 0.
+    private var addedOtherDatabaseCounts = OtherDatabaseKeyCounts()
     /// The ranges known to be empty. Copies of this value share the cache until one of them changes an element.
-    private var gaps: ElementGaps?
+    private var gaps: EmptyRangeCache?
     private var removalCount: Int = 0
 
     /// `time` is the time that commands see. It may be earlier than the base's, provided that nothing they read expired in between.
@@ -25,15 +25,15 @@ package struct StagedRows: Rows {
     package var time: UInt64
     /// Whether all rows of `base` are removed.
     package var isCleared: Bool { changes.isCleared }
-    package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedCount) }
-    package var others: OtherDatabaseKeyCounts { isCleared ? addedOthers : base.others + addedOthers }
+    package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedKeyCount) }
+    package var others: OtherDatabaseKeyCounts { isCleared ? addedOtherDatabaseCounts : base.others + addedOtherDatabaseCounts }
     package var ttlCounts: TTLCounts { isCleared ? TTLCounts() : base.ttlCounts }
     package var largestID: UInt64 { base.largestID }
-    package var countsWork: Bool { limit != nil || base.countsWork }
+    package var isWorkCounted: Bool { limit != nil || base.isWorkCounted }
 
     /// Does nothing: the whole transaction runs at one time.
     package mutating func advance(to time: UInt64) {}
-    package mutating func forgetTime() {}
+    package mutating func clearTime() {}
     /// Does nothing: the steps of a flush are never staged.
     package mutating func hide(_ flushed: FlushedRows) {}
 
@@ -51,7 +51,7 @@ package struct StagedRows: Rows {
     package func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
         if let index = changes.index(of: key) { return try stagedString(at: index) }
         let value = isCleared ? nil : try base.string(of: key, reading: byteCount)
-        if let limit { try limit.spend(Work.lookUp + Work.ofBytes(min(value?.count ?? 0, limit.countsWholeStrings ? .max : byteCount))) }
+        if let limit { try limit.spend(Work.lookUp + Work.ofBytes(min(value?.count ?? 0, limit.chargesWholeStrings ? .max : byteCount))) }
         return value
     }
 
@@ -82,9 +82,9 @@ package struct StagedRows: Rows {
     package mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
         if let limit {
             // A string's growth counts as work too: setting one bit may add megabytes.
-            let keptBytes = try limit.countsWholeStrings || state(of: key)?.kind != nil ? 0 : length(of: key) ?? 0
+            let keptBytes = try limit.chargesWholeStrings || state(of: key)?.kind != nil ? 0 : length(of: key) ?? 0
             try limit.spend(Work.write + Work.ofBytes(max(value.count - keptBytes, 0)))
-            if limit.countsKeptBytes, !isChanged(key) { try limit.spend(Work.ofKeptBytes(keptBytes)) }
+            if limit.chargesLoadedBytes, !isChanged(key) { try limit.spend(Work.ofLoadedBytes(keptBytes)) }
         }
         try putString(key, value, expiry, slot)
     }
@@ -104,14 +104,14 @@ package struct StagedRows: Rows {
             }
         if existing == nil { addToKeyCount(1, key) }
         let state = KeyState(modifiedSlot: slot, expiresAt: expiresAt, kind: content.kind)
-        changes.record(key, (content, state), replaces: false)
+        changes.record(key, (content, state), removesOldRow: false)
     }
 
     package mutating func remove(_ key: [UInt8]) throws -> Bool {
         guard let state = try state(of: key) else { return false }
         if state.kind != nil, let collection = try collection(of: key) { removeElements(of: collection) }
         addToKeyCount(-1, key)
-        changes.record(key, nil, replaces: true)
+        changes.record(key, nil, removesOldRow: true)
         return true
     }
 
@@ -123,15 +123,17 @@ package struct StagedRows: Rows {
     /// Removes the database's rows, including those that are only staged.
     package mutating func removeAll(in database: Database, usesIndex: Bool) throws {
         if size(of: database) == count { return removeAll() }
-        try removeEach(in: database, usesIndex: usesIndex)
+        try removeRowsOneByOne(in: database, usesIndex: usesIndex)
         for change in changes.rows where Database(of: change.key) == database { _ = try remove(change.key) }
     }
 
-    package func added(to database: Database) -> Int64 { database == .first ? addedCount - addedOthers.total : addedOthers[database] }
+    package func added(to database: Database) -> Int64 {
+        database == .first ? addedKeyCount - addedOtherDatabaseCounts.total : addedOtherDatabaseCounts[database]
+    }
 
     private mutating func addToKeyCount(_ change: Int64, _ key: [UInt8]) {
-        addedCount += change
-        addedOthers.add(change, of: key)
+        addedKeyCount += change
+        addedOtherDatabaseCounts.add(change, of: key)
     }
 
     /// Lists the base's keys. Rows that are only staged have no id yet, and are left out.
@@ -167,9 +169,9 @@ package struct StagedRows: Rows {
 }
 
 extension StagedRows {
-    package var nextCollection: UInt64 { StagedChanges.firstTemporaryID + createdCollectionCount }
+    package var nextCollectionID: UInt64 { StagedChanges.firstTemporaryID + createdCollectionCount }
 
-    package mutating func reserveCollection() -> UInt64 {
+    package mutating func reserveCollectionID() -> UInt64 {
         StagedChanges.firstTemporaryID + exchange(&createdCollectionCount, with: createdCollectionCount + 1)
     }
 
@@ -200,7 +202,7 @@ extension StagedRows {
     }
 
     package mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
-        if collection.id == nextCollection { createdCollectionCount += 1 }
+        if collection.id == nextCollectionID { createdCollectionCount += 1 }
         put(key, .collection(collection), over: try state(of: key), expiry, slot)
     }
 
@@ -208,31 +210,31 @@ extension StagedRows {
         try limit?.spend(Work.write + Work.ofBytes(value.count))
         if changes.elements.isEmpty { changes.elements.reserveCapacity(3) }
         changes.elements[collection, default: SortedMap()].update(value, for: subkey)
-        unshareGaps()
+        copyGapsIfShared()
         gaps?.recordInsertion(subkey, of: collection)
     }
 
     package mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws {
         try limit?.spend(Work.write)
         changes.elements[collection, default: SortedMap()].update(nil, for: subkey)
-        unshareGaps()
+        copyGapsIfShared()
         removalCount += 1
         // Don't cache gaps over a staged base: it may count each read as work, and skipping reads would make the count differ by release.
-        if removalCount == ElementGaps.removalsMin, type(of: base) != StagedRows.self { gaps = ElementGaps() }
+        if removalCount == EmptyRangeCache.removalsMin, type(of: base) != StagedRows.self { gaps = EmptyRangeCache() }
     }
 
-    private mutating func unshareGaps() { if gaps != nil, !isKnownUniquelyReferenced(&gaps) { gaps = gaps?.copy() } }
+    private mutating func copyGapsIfShared() { if gaps != nil, !isKnownUniquelyReferenced(&gaps) { gaps = gaps?.copy() } }
 
     package mutating func release(_ key: [UInt8]) throws {
         guard try state(of: key) != nil else { return }
         addToKeyCount(-1, key)
-        changes.record(key, nil, replaces: true)
+        changes.record(key, nil, removesOldRow: true)
     }
 
     package mutating func removeElements(of collection: Collection) {
         changes.elements[collection.id] = nil
-        unshareGaps()
-        gaps?.forget(collection.id)
-        if collection.id < StagedChanges.firstTemporaryID { changes.removed.append(collection) }
+        copyGapsIfShared()
+        gaps?.removeGaps(collection.id)
+        if collection.id < StagedChanges.firstTemporaryID { changes.removedCollections.append(collection) }
     }
 }

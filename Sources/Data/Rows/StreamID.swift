@@ -32,5 +32,5 @@ package struct StreamID: Hashable, Comparable, Sendable {
     /// Sixteen bytes that sort as the IDs do.
     package var bytes: [UInt8] { [UInt8](ordered: milliseconds) + [UInt8](ordered: sequence) }
 
-    package init(bytes: [UInt8], at offset: Int) { self.init(bytes.orderedNumber(at: offset), bytes.orderedNumber(at: offset + 8)) }
+    package init(bytes: [UInt8], at offset: Int) { self.init(bytes.bigEndianNumber(at: offset), bytes.bigEndianNumber(at: offset + 8)) }
 }

@@ -6,7 +6,7 @@ package enum StringValue: Sendable {
     indirect case paged(PagedString)
 
     /// The minimum size for paging. A shorter string is copied and hashed within microseconds.
-    package static let longBytesMin: Int = 16 << 10
+    package static let pagedBytesMin: Int = 16 << 10
 
     package static var empty: StringValue { .flat([]) }
 
@@ -63,7 +63,7 @@ package enum StringValue: Sendable {
     /// Writes `part` at `offset`. The string grows as needed, and zeros fill any gap before `offset`.
     package mutating func write(_ part: Bytes, at offset: Int) {
         grow(to: offset)
-        if case .flat(let bytes) = self, bytes.count >= Self.longBytesMin { self = .paged(PagedString(bytes)) }
+        if case .flat(let bytes) = self, bytes.count >= Self.pagedBytesMin { self = .paged(PagedString(bytes)) }
         // Move the value out of `self`, so that it is uniquely referenced and a second write copies nothing.
         switch exchange(&self, with: .empty) {
         case .flat(var bytes):

@@ -28,13 +28,13 @@ package struct TTLCounts: Hashable, Sendable {
     package struct Entry: Hashable, Sendable {
         package fileprivate(set) var keyCount: Int64 = 0
         /// The sum of these keys' expiry times.
-        fileprivate var timeSum: Int128 = 0
+        fileprivate var expiryTimeSum: Int128 = 0
         /// The number of hashes in which a field has a TTL.
-        package fileprivate(set) var hashCount: Int64 = 0
+        package fileprivate(set) var fieldTTLHashCount: Int64 = 0
 
         /// The average remaining TTL in milliseconds, or 0 if there are no keys.
         package func averageTTL(at time: UInt64) -> Int64 {
-            keyCount > 0 ? max(Int64(clamping: timeSum / Int128(keyCount) &- Int128(time)), 0) : 0
+            keyCount > 0 ? max(Int64(clamping: expiryTimeSum / Int128(keyCount) &- Int128(time)), 0) : 0
         }
     }
 
@@ -57,10 +57,10 @@ package struct TTLCounts: Hashable, Sendable {
         var entry = entries[index]
         entry.keyCount &+= (new?.keyExpiresAt == nil ? 0 : 1)
         entry.keyCount &-= (old?.keyExpiresAt == nil ? 0 : 1)
-        entry.timeSum &+= Int128(new?.keyExpiresAt ?? 0)
-        entry.timeSum &-= Int128(old?.keyExpiresAt ?? 0)
-        if new?.hasExpiringFields == true { entry.hashCount &+= 1 }
-        if old?.hasExpiringFields == true { entry.hashCount &-= 1 }
+        entry.expiryTimeSum &+= Int128(new?.keyExpiresAt ?? 0)
+        entry.expiryTimeSum &-= Int128(old?.keyExpiresAt ?? 0)
+        if new?.hasExpiringFields == true { entry.fieldTTLHashCount &+= 1 }
+        if old?.hasExpiringFields == true { entry.fieldTTLHashCount &-= 1 }
         entries[index] = entry
     }
 }
@@ -68,7 +68,8 @@ package struct TTLCounts: Hashable, Sendable {
 /// The text form: `DATABASE:KEYS:SUM:HASHES` for each database with TTLs, separated by spaces.
 extension TTLCounts: CustomStringConvertible {
     package var description: String {
-        entries.enumerated().filter { $1 != Entry() }.map { "\($0):\($1.keyCount):\($1.timeSum):\($1.hashCount)" }.joined(separator: " ")
+        entries.enumerated().filter { $1 != Entry() }.map { "\($0):\($1.keyCount):\($1.expiryTimeSum):\($1.fieldTTLHashCount)" }.joined(
+            separator: " ")
     }
 
     /// Nil if the text is not of this form.
@@ -76,9 +77,9 @@ extension TTLCounts: CustomStringConvertible {
         for part in text.split(separator: " ") {
             let numbers = part.split(separator: ":")
             guard numbers.count == 4, let index = Int(numbers[0]), entries.indices.contains(index), let keyCount = Int64(numbers[1]),
-                let timeSum = Int128(numbers[2]), let hashCount = Int64(numbers[3])
+                let expiryTimeSum = Int128(numbers[2]), let fieldTTLHashCount = Int64(numbers[3])
             else { return nil }
-            entries[index] = Entry(keyCount: keyCount, timeSum: timeSum, hashCount: hashCount)
+            entries[index] = Entry(keyCount: keyCount, expiryTimeSum: expiryTimeSum, fieldTTLHashCount: fieldTTLHashCount)
         }
     }
 }

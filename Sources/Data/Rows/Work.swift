@@ -8,7 +8,7 @@ package enum Work {
     package static func ofBytes(_ byteCount: Int) -> Int { byteCount / bytesPerUnit }
     /// The cost of loading a stored string into the table's batch, to change its TTL or a part of it. Charging this bounds a batch's size,
     /// since a batch can't end within an entry. The rate is low, so that a command on one or two long strings fits in one step.
-    package static func ofKeptBytes(_ byteCount: Int) -> Int { byteCount / (8 * bytesPerUnit) }
+    package static func ofLoadedBytes(_ byteCount: Int) -> Int { byteCount / (8 * bytesPerUnit) }
     package static func ofReading(_ element: Element) -> Int { 1 + ofBytes(element.subkey.count + element.value.count) }
 }
 
@@ -21,14 +21,14 @@ package struct TooMuchWork: Error {
 package final class WorkLimit {
     package var workLeft: Int
     /// Whether a command that uses a part of a string is charged for all of it, as it is below feature level 4.
-    let countsWholeStrings: Bool
-    /// Whether the first change of each string is also charged `Work.ofKeptBytes`, as it is from feature level 7 on.
-    let countsKeptBytes: Bool
+    let chargesWholeStrings: Bool
+    /// Whether the first change of each string is also charged `Work.ofLoadedBytes`, as it is from feature level 7 on.
+    let chargesLoadedBytes: Bool
 
-    package init(_ workLeft: Int, countsWholeStrings: Bool = true, countsKeptBytes: Bool = false) {
-        self.countsKeptBytes = countsKeptBytes
+    package init(_ workLeft: Int, chargesWholeStrings: Bool = true, chargesLoadedBytes: Bool = false) {
+        self.chargesLoadedBytes = chargesLoadedBytes
         self.workLeft = workLeft
-        self.countsWholeStrings = countsWholeStrings
+        self.chargesWholeStrings = chargesWholeStrings
     }
 
     package func spend(_ work: Int) throws(TooMuchWork) {

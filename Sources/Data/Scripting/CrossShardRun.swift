@@ -7,15 +7,15 @@ import DecreeShardState
 struct CrossShardRun {
     private let source: FetchedRows
     private let interpreter: Interpreter
-    private let found: FoundRows
+    private let readSet: ProcedureReadSet
     private var rows: StagedRows
     private var writes: [any WriteOperation] = []
 
     init(_ source: FetchedRows, _ interpreter: Interpreter) {
         self.source = source
         self.interpreter = interpreter
-        found = FoundRows(at: 0, source: .fetched(source))
-        rows = StagedRows(over: found)
+        readSet = ProcedureReadSet(at: 0, source: .fetched(source))
+        rows = StagedRows(over: readSet)
     }
 
     mutating func result(of command: Command) throws -> CrossShardResult {
@@ -29,13 +29,13 @@ struct CrossShardRun {
             return CrossShardResult(outcome: .failed(.answersTooLarge), writes: [])
         }
         let outcome = command.outcome(ofParts: answers.outcomes)
-        return try pops(of: whole, answers.outcomes, outcome)
-            ?? CrossShardResult(outcome: outcome, writes: rows.effects(of: writes, over: found))
+        return try resultIfOnlyPops(of: whole, answers.outcomes, outcome)
+            ?? CrossShardResult(outcome: outcome, writes: rows.effects(of: writes, over: readSet))
     }
 
     /// Returns the result if the transaction consists only of single-element pops, and otherwise nil. The pops may be a batch from several
     /// clients (`PerKeyWriteQueues`), so each stays a separate write, with its own keyspace event and position in the batch.
-    private func pops(of whole: Transaction, _ outcomes: [Outcome], _ outcome: Outcome) -> CrossShardResult? {
+    private func resultIfOnlyPops(of whole: Transaction, _ outcomes: [Outcome], _ outcome: Outcome) -> CrossShardResult? {
         var writes: [AnyWrite] = []
         var positions: [UInt32] = []
         for (index, command) in whole.commands.enumerated() {
@@ -50,14 +50,14 @@ struct CrossShardRun {
 
     private mutating func outcome(of command: Command, budget: AnswerBudget) throws -> Outcome {
         rows.time = try source.time(for: command) ?? rows.time
-        try found.prefetchPatternKeys(of: command, on: rows, interpreter)
+        try readSet.prefetchPatternKeys(of: command, on: rows, interpreter)
         guard let write = command.write else {
             guard case .query(let query) = command else { return .done }
             return try interpreter.answer(query, from: rows, at: rows.time, budget: budget)
         }
         writes.append(write.operation)
         if let flush = write.operation as? Flush {
-            try found.flush(flush.database, on: &rows)
+            try readSet.flush(flush.database, on: &rows)
             return .done
         }
         return try interpreter.perform(write, slot: 0, on: &rows, budget: budget)
@@ -66,7 +66,7 @@ struct CrossShardRun {
 
 extension StagedRows {
     /// Returns the writes that the shards must apply to get these staged rows. `writes` are the operations that produced the rows.
-    func effects(of writes: [any WriteOperation], over found: FoundRows) throws -> [AnyWrite] {
+    func effects(of writes: [any WriteOperation], over readSet: ProcedureReadSet) throws -> [AnyWrite] {
         var lastWrites: [Key: any WriteOperation] = [:]
         for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }
         var effects = writes.filter(\.isFlush).map(\.erased)
@@ -74,7 +74,7 @@ extension StagedRows {
         for (key, row) in changedRows {
             let events = lastWrites[key]?.events(of: key, isRemoved: row == nil, at: time) ?? []
             let isFlushed = flushed.contains(nil) || flushed.contains(Database(of: key))
-            let formerID = try !isFlushed && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
+            let formerID = try !isFlushed && readSet.state(of: key)?.kind != nil ? readSet.collection(of: key)?.id : nil
             effects += try PutRow.all(for: key, in: self, formerID: formerID, events: events).map(\.erased)
         }
         return effects

@@ -9,12 +9,12 @@ final class FetchedRows {
     let featureLevel: UInt16
     private let thread: any ScriptThread
     private let rows: NIOLoopBound<any ProcedureRows>
-    private var known: [Key: FetchedRow] = [:]
+    private var rowsByKey: [Key: FetchedRow] = [:]
     /// The elements of the collections that were prefetched in full.
-    private var whole: [UInt64: [Element]] = [:]
-    private(set) var waitedTime: TimeAmount = .zero
+    private var elementsByCollectionID: [UInt64: [Element]] = [:]
+    private(set) var timeSpentFetching: TimeAmount = .zero
     /// Whether the run was told that a key is absent although the key was never fetched. The run's result is then discarded.
-    private(set) var hasGuessed: Bool = false
+    private(set) var isDryRun: Bool = false
 
     init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, thread: any ScriptThread) {
         self.rows = rows
@@ -23,17 +23,17 @@ final class FetchedRows {
     }
 
     /// Returns a row that has been fetched.
-    func row(of key: Key) -> FoundRow? { known[key]?.row }
+    func row(of key: Key) -> FoundRow? { rowsByKey[key]?.row }
 
     /// Fetches the keys that are not known yet, in one round trip.
     func fetch(_ keys: [Key]) throws {
-        let missing = keys.filter { known[$0] == nil }
+        let missing = keys.filter { rowsByKey[$0] == nil }
         guard !missing.isEmpty else { return }
         let found = try wait { [rows] in rows.value.fetchRows(missing, completion: $0) }
         for (key, row) in zip(missing, found) {
-            known[key] = row
-            hasGuessed = hasGuessed || row.isDryRunPlaceholder
-            if case .collection(let collection)? = row.row?.content { whole[collection.id] = row.prefetchedElements }
+            rowsByKey[key] = row
+            isDryRun = isDryRun || row.isDryRunPlaceholder
+            if case .collection(let collection)? = row.row?.content { elementsByCollectionID[collection.id] = row.prefetchedElements }
         }
     }
 
@@ -42,7 +42,7 @@ final class FetchedRows {
     func time(for command: Command) throws -> UInt64? {
         let keys = command.usedKeys
         try fetch(keys)
-        return keys.first.flatMap { known[$0]?.expiryClockMilliseconds }
+        return keys.first.flatMap { rowsByKey[$0]?.expiryClockMilliseconds }
     }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
@@ -50,7 +50,7 @@ final class FetchedRows {
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        guard let all = whole[collection] else {
+        guard let all = elementsByCollectionID[collection] else {
             guard let found = [Element](try answer(.elements(of: collection, range, limit: limit))) else { throw RowsUnavailable() }
             return found
         }
@@ -62,7 +62,7 @@ final class FetchedRows {
 
     private func wait<Value: Sendable>(_ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) throws -> Value {
         let askedAt = thread.now
-        defer { waitedTime += thread.now - askedAt }
+        defer { timeSpentFetching += thread.now - askedAt }
         guard let value: Value = thread.wait(on: rows.eventLoop, ask) else { throw RowsUnavailable() }
         return value
     }

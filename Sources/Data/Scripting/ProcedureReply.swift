@@ -4,7 +4,7 @@ package import DecreeShardState
 /// A procedure's reply as stored in the log: the RESP reply, and metadata (*notes*) for the client's node, such as messages to publish.
 package struct ProcedureReply {
     /// The keys that the procedure read, for a client that uses key tracking.
-    package struct Reads {
+    package struct TrackedReads {
         /// The token that identifies the `CLIENT TRACKING` client, copied from `Procedure.tracker`.
         package let tracker: UInt64
         package let keys: [Key]
@@ -13,8 +13,8 @@ package struct ProcedureReply {
     /// The Pub/Sub messages to publish once the procedure's writes are durable.
     package internal(set) var publications: [Publication] = []
     /// For each publication of a transaction, the index of the request that made it. Empty below feature level 6.
-    package internal(set) var origins: [Int] = []
-    package internal(set) var reads: Reads?
+    package internal(set) var publishingRequestIndexes: [Int] = []
+    package internal(set) var reads: TrackedReads?
     /// Whether the procedure ran within its step budget and wrote nothing, so it could have been sent as a read.
     package internal(set) var couldBeRead = false
     /// The `MONITOR` lines for the commands of its scripts. Each ends with a line feed.
@@ -30,13 +30,13 @@ extension ProcedureReply: ByteForm {
         /// The keys that were read: the tracker as a u64, then a list of keys. Written from feature level 3 on.
         case reads
         /// Written only if `Procedure.notes` requests them. Their payloads are, in order: none, a list of varints, and counted bytes.
-        case couldBeRead, origins, calls
+        case couldBeRead, publishingRequestIndexes, calls
     }
 
     package var byteCount: Int { reply.count + 1 }
 
     package func write(to writer: inout ByteWriter) {
-        let otherCount = [reads != nil, couldBeRead, !origins.isEmpty, !calls.isEmpty].count { $0 }
+        let otherCount = [reads != nil, couldBeRead, !publishingRequestIndexes.isEmpty, !calls.isEmpty].count { $0 }
         writer.writeVarint(UInt64(publications.count + otherCount))
         for publication in publications {
             writer.write(flag: publication.isSharded)
@@ -49,9 +49,9 @@ extension ProcedureReply: ByteForm {
             writer.write(list: reads.keys)
         }
         if couldBeRead { writer.write(Kind.couldBeRead.rawValue) }
-        if !origins.isEmpty {
-            writer.write(Kind.origins.rawValue)
-            writer.write(list: origins) { $0.writeVarint(UInt64($1)) }
+        if !publishingRequestIndexes.isEmpty {
+            writer.write(Kind.publishingRequestIndexes.rawValue)
+            writer.write(list: publishingRequestIndexes) { $0.writeVarint(UInt64($1)) }
         }
         if !calls.isEmpty {
             writer.write(Kind.calls.rawValue)
@@ -67,9 +67,10 @@ extension ProcedureReply: ByteForm {
             case .message, .shardedMessage:
                 let channel = try reader.readCounted()
                 publications.append(Publication(channel: channel, payload: try reader.readCounted(), isSharded: kind != .message))
-            case .reads: reads = Reads(tracker: try reader.read(), keys: try reader.readList())
+            case .reads: reads = TrackedReads(tracker: try reader.read(), keys: try reader.readList())
             case .couldBeRead: couldBeRead = true
-            case .origins: origins = try reader.readList { (item) throws(CodingError) in Int(clamping: try item.readVarint()) }
+            case .publishingRequestIndexes:
+                publishingRequestIndexes = try reader.readList { (item) throws(CodingError) in Int(clamping: try item.readVarint()) }
             case .calls: calls = try reader.readCounted()
             }
         }

@@ -14,7 +14,7 @@ import Synchronization
 final class ProcedureRun {
     private let procedure: Procedure
     private var time: UInt64 { rows.time }
-    private var budget: AnswerBudget { AnswerBudget(byteCount: engine.memoryMax) }
+    private var budget: AnswerBudget { AnswerBudget(byteCount: engine.memoryBytesMax) }
     /// The shard's own key range, followed by the ranges that may move from it to other shards. Nil for a cross-shard run.
     private let keys: [KeyRange]?
     private let source: RowSource
@@ -24,7 +24,7 @@ final class ProcedureRun {
     /// The scripts that the client's node sent with the procedure, by their hashes.
     private lazy var sources: [Bytes: Procedure.Source] = Dictionary(procedure.sources.map { ($0.hash, $0) }) { first, _ in first }
 
-    private let found: FoundRows
+    private let readSet: ProcedureReadSet
     private var rows: StagedRows
     private var writes: [Command] = []
     private var answer = ProcedureReply()
@@ -32,21 +32,21 @@ final class ProcedureRun {
     private var readKeys: Set<Key> = []
     /// The approximate size of `writes` and of the publications.
     private var effectByteCount: Int = 0
-    private var deletesAll = false
+    private var hasFlushedAllKeys = false
     /// For each database that a cross-shard run emptied with `FLUSHDB`, how many keys the run had added to it before that flush.
-    private var emptied: [Database: Int64] = [:]
-    private var isUnavailable = false
+    private var keysAddedBeforeFlush: [Database: Int64] = [:]
+    private var areRowsUnavailable = false
 
     /// Whether the running script is read-only.
     private var isReadOnly = false
     /// The database that the transaction or script has selected.
     private var database = Database.first
-    private var wasDenied = false
+    private var hasHadACLDenial = false
     private let startedAt: NIODeadline
     private var chargedSteps: Int = 0
     private var scanPageSizer = ScanPageSizer()
-    /// How long the procedure had been running when it was first seen to be a dry run (`FetchedRows.hasGuessed`).
-    private var firstGuessAt: TimeAmount?
+    /// How long the procedure had been running when it was first seen to be a dry run (`FetchedRows.isDryRun`).
+    private var elapsedAtDryRunStart: TimeAmount?
     /// The node's count of `SCRIPT KILL` calls when this run was submitted. Any later call ends the run, even while it waits for a thread.
     private let killCount: Int
     /// Why the procedure was aborted, if it was.
@@ -59,7 +59,7 @@ final class ProcedureRun {
     /// Limits the `MONITOR` output of one procedure, because that output is stored in the log with the reply.
     private static let monitorBytesMax = 64 << 10
     // The steps charged for each request. A step is about one Lua instruction.
-    private static let requestSteps: Int = 300
+    private static let stepsPerRequest: Int = 300
     /// The steps charged for a read whose work may be superlinear in its rows. This exceeds a script's budget on the event loop.
     private static let costlyReadSteps: Int = 6000
     private static let inputBytesPerStep: Int = 16
@@ -78,8 +78,8 @@ final class ProcedureRun {
         source = rows
         self.engine = engine
         self.machine = machine
-        found = FoundRows(at: time, source: rows)
-        self.rows = StagedRows(over: found)
+        readSet = ProcedureReadSet(at: time, source: rows)
+        self.rows = StagedRows(over: readSet)
         startedAt = engine.thread.now
         killCount = killCalls
     }
@@ -87,33 +87,34 @@ final class ProcedureRun {
     /// Runs the procedure. Returns nil if the rows could not be read.
     func result() -> ProcedureResult? {
         do {
-            try source.budgeted?.chargeLuaSteps(Self.requestSteps)
-            try found.find(procedure.keys)
+            try source.budgeted?.chargeLuaSteps(Self.stepsPerRequest)
+            try readSet.loadRows(procedure.keys)
             guard try source.areUnchanged(procedure.watched) else {
-                return ended(with: procedure.replyVersion >= 3 ? "_\r\n" : "*-1\r\n")
+                return interruptedResult(with: procedure.replyVersion >= 3 ? "_\r\n" : "*-1\r\n")
             }
         } catch { return nil }
         let version = ProtocolVersion(rawValue: Int64(procedure.replyVersion)) ?? .resp2
         var reply = procedure.isTransaction ? Bytes("*\(procedure.requests.count)\r\n".utf8) : []
         database = procedure.database
         for (index, request) in procedure.requests.enumerated() {
-            let own = request.with { carryOut($0, version: version) }.bytes(as: version)
+            let own = request.with { executeRequest($0, version: version) }.bytes(as: version)
             if reply.isEmpty { reply = own } else { reply += own }
             if procedure.isTransaction, procedure.notes.contains(.run) {
-                answer.origins += repeatElement(index, count: answer.publications.count - answer.origins.count)
+                answer.publishingRequestIndexes += repeatElement(
+                    index, count: answer.publications.count - answer.publishingRequestIndexes.count)
             }
             // Don't check the time limit after the last request.
-            if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
-            if isUnavailable { return nil }
+            if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.stepsPerRequest) }
+            if areRowsUnavailable { return nil }
             if needsOtherShard { return ProcedureResult(transaction: Self.effects(answering: Procedure.needsOtherShardReply)) }
-            try? checkMemory(reply.count)
-            if let stopReason { return stopped(because: stopReason) }
+            try? enforceMemoryLimit(reply.count)
+            if let stopReason { return abortedResult(because: stopReason) }
         }
         let elapsed = engine.thread.now - startedAt
         if writes.isEmpty {
             source.budgeted?.chargeLuaStepsWithoutFailing(stepsToCharge(0, after: elapsed))
         } else {
-            guard charge(0, after: elapsed) else { return nil }
+            guard tryChargeSteps(0, after: elapsed) else { return nil }
         }
         // If the script itself returned the internal "needs another shard" error, change a byte, or the client's node would rerun it.
         if reply == Procedure.needsOtherShardReply { reply[reply.count - 3] = UInt8(ascii: ".") }
@@ -122,38 +123,38 @@ final class ProcedureRun {
 
     private func result(answering reply: Bytes) -> ProcedureResult {
         let isBudgeted = source.budgeted != nil
-        answer.reads = procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.precedes($1) }) }
+        answer.reads = procedure.tracker.map { ProcedureReply.TrackedReads(tracker: $0, keys: readKeys.sorted { $0.precedes($1) }) }
         answer.couldBeRead = isBudgeted && writes.isEmpty && procedure.notes.contains(.run)
         answer.reply = reply
         let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let result = ProcedureResult(
-            transaction: effects, readSet: (found.all, source.featureLevel),
-            writtenRows: isBudgeted || deletesAll ? [] : rows.changedRows,
+            transaction: effects, readSet: (readSet.all, source.featureLevel),
+            writtenRows: isBudgeted || hasFlushedAllKeys ? [] : rows.changedRows,
             stagedChanges: isBudgeted && !writes.isEmpty ? rows.changes : nil)
         let bound = engine.parser.commandBytesMax
         // Estimate first, since the exact size requires hashing long values.
-        let roughCount = found.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
+        let roughCount = readSet.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
             $0 + $1.key.count + Self.expectedRowBytesMax
         }
         let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transactionWithReadChecks)).byteCount
         guard byteCount > bound else { return result }
-        return stopped(because: "what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound)")
+        return abortedResult(because: "what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound)")
     }
 
     /// Runs the procedure across shards, and returns its reply and the row writes for the shards. Returns nil if rows could not be read.
     func crossShardResult() -> CrossShardResult? {
         guard let effects = result()?.writesAndReply,
-            let writes = effects.writes.isEmpty ? [] : try? rows.effects(of: effects.writes, over: found)
+            let writes = effects.writes.isEmpty ? [] : try? rows.effects(of: effects.writes, over: readSet)
         else { return nil }
         return CrossShardResult(outcome: .value(effects.reply), writes: writes)
     }
 
     /// Charges steps to the budget. Returns false if the rows refuse further work.
-    private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
+    private func tryChargeSteps(_ steps: Int, after elapsed: TimeAmount) -> Bool {
         let due = stepsToCharge(steps, after: elapsed)
         chargedSteps += due
-        do { try source.budgeted?.chargeLuaSteps(due) } catch { isUnavailable = true }
-        return !isUnavailable
+        do { try source.budgeted?.chargeLuaSteps(due) } catch { areRowsUnavailable = true }
+        return !areRowsUnavailable
     }
 
     private func stepsToCharge(_ steps: Int, after elapsed: TimeAmount) -> Int {
@@ -163,9 +164,11 @@ final class ProcedureRun {
         return max(steps, Int(elapsed.nanoseconds / stepTime) - chargedSteps)
     }
 
-    private func stopped(because reason: String) -> ProcedureResult { ended(with: "-ERR \(reason): nothing was written\r\n") }
+    private func abortedResult(because reason: String) -> ProcedureResult {
+        interruptedResult(with: "-ERR \(reason): nothing was written\r\n")
+    }
 
-    private func ended(with reply: String) -> ProcedureResult {
+    private func interruptedResult(with reply: String) -> ProcedureResult {
         ProcedureResult(transaction: Self.effects(answering: Bytes(reply.utf8)), wasInterrupted: true)
     }
 
@@ -175,7 +178,7 @@ final class ProcedureRun {
 
     // MARK: - Requests
 
-    private func carryOut(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
+    private func executeRequest(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
         do throws(RequestError) {
             guard let (_, role) = try engine.commands.command(of: arguments) else {
                 throw RequestError("ERR unknown command '\(arguments.prefix(0))'")
@@ -190,12 +193,12 @@ final class ProcedureRun {
         }
     }
 
-    private func perform(_ role: ScriptRole?, _ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> Reply {
+    private func perform(_ role: ScriptCallKind?, _ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> Reply {
         switch role {
         case nil: throw .notAllowed
         case .data(let data): return try perform(try engine.parser.parse(data, arguments, in: database))
         case .reply(let make): return make(arguments, engine.parser)
-        case .node: return engine.commands.reply(to: arguments)
+        case .answeredByNode: return engine.commands.reply(to: arguments)
         case .callFunction(let isReadOnly): return try callFunction(arguments, isReadOnly: isReadOnly, version)
         case .evaluate(let reference): return try run(try Script.Call(arguments, reference), reference, version)
         case .select:
@@ -203,7 +206,7 @@ final class ProcedureRun {
             return .ok
         case .publish(let isSharded):
             effectByteCount += arguments[1].count + arguments[2].count
-            try checkMemory(effectByteCount)
+            try enforceMemoryLimit(effectByteCount)
             let publication = try Publication(request: arguments, isSharded: isSharded)
             answer.publications.append(publication)
             // A node-specific count is safe here: only the script's effects are logged, so no other replica recomputes the count.
@@ -218,7 +221,7 @@ final class ProcedureRun {
         case .write(let write, let form): return form.reply(to: try outcome(of: withoutAbsentKeys(write)))
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
-            let listed = ListedKeys(pattern: pattern, kind: kind, database: database)
+            let listed = ScriptScanAdjuster(pattern: pattern, kind: kind, database: database)
             let (next, keys) = try page(of: listed, after: cursor, count: scanPageSizer.pageSize(at: cursor, asked: count))
             scanPageSizer.recordPage(matchCount: keys.count, next: next)
             return form.reply(to: .page(next: next, keys: keys))
@@ -233,14 +236,14 @@ final class ProcedureRun {
     /// which do not exist. This is safe, since the read set already checks that those keys are still absent.
     private func withoutAbsentKeys(_ write: AnyWrite) throws(RequestError) -> AnyWrite {
         guard source.view != nil, let deletion = write.operation as? DeleteKeys else { return write }
-        try begin(.mutation(.write(write)))
-        let present = try reading { try deletion.keys.filter { try rows.state(of: $0) != nil } }
+        try prepareKeyAccess(.mutation(.write(write)))
+        let present = try withRowAccess { try deletion.keys.filter { try rows.state(of: $0) != nil } }
         return present.isEmpty ? write : DeleteKeys(keys: present).erased
     }
 
     private func outcome(of write: AnyWrite) throws(RequestError) -> Outcome {
-        try begin(.mutation(.write(write)))
-        let write = Corrections.applied(to: write.hasTTL ? write.operation.anchored(at: time).erased : write)
+        try prepareKeyAccess(.mutation(.write(write)))
+        let write = LegacyWriteFixes.applied(to: write.hasTTL ? write.operation.anchored(at: time).erased : write)
         let command: Command = .mutation(.write(write))
         if let computed = write.operation.computed { return try outcome(ofEffects: computed) }
         // A cross-shard run needs no level check, since it logs only the resulting rows.
@@ -248,23 +251,25 @@ final class ProcedureRun {
             throw refusal(below: FeatureLevel(rawValue: write.code.level))
         }
         let byteCount = command.byteCount
-        try checkMemory(effectByteCount + byteCount)
+        try enforceMemoryLimit(effectByteCount + byteCount)
         var staged = write
         if write.isFlush, let database = (write.operation as? Flush)?.database {
             // The staged rows can't list a database's keys, so stage a `FLUSHALL` if the other databases are empty. Not in a cross-shard
             // run: there the staged rows become the effects, so they must keep the deletions in other databases.
-            guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else { return try empty(database) }
+            guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else {
+                return try flushOneDatabase(database)
+            }
             staged = Flush(database: nil).erased
         }
         // A cross-shard run can use the newest rules: it logs rows instead of commands, and each shard keeps what its feature level allows.
         let rules = keys == nil ? .newest : EntryRules(level: source.featureLevel)
-        let outcome = try reading { try engine.interpreter.perform(staged, slot: 0, on: &rows, rules: rules, budget: budget) }
+        let outcome = try withRowAccess { try engine.interpreter.perform(staged, slot: 0, on: &rows, rules: rules, budget: budget) }
         if write.isFlush {
-            deletesAll = true
-            emptied = [:]
+            hasFlushedAllKeys = true
+            keysAddedBeforeFlush = [:]
         }
         if case .failed = outcome { return outcome }
-        try checkMemory(outcome.byteCount)
+        try enforceMemoryLimit(outcome.byteCount)
         // A conditional write that was not applied has only read its key. Do not log it, or it would be recorded as the key's last write.
         if case .set(isApplied: false, previous: _) = outcome { return outcome }
         if writes.isEmpty { writes.reserveCapacity(8) }
@@ -283,12 +288,12 @@ final class ProcedureRun {
 
     /// Runs `FLUSHDB` while other databases keep their keys. Only a cross-shard run may do this, since its locks make later scripts wait.
     /// In a single shard, the leader would run later scripts on the staged rows, where the flushed keys would still be visible.
-    private func empty(_ database: Database) throws(RequestError) -> Outcome {
+    private func flushOneDatabase(_ database: Database) throws(RequestError) -> Outcome {
         guard keys == nil else {
             throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
         }
-        try reading { try found.flush(database, on: &rows) }
-        emptied[database] = rows.added(to: database)
+        try withRowAccess { try readSet.flush(database, on: &rows) }
+        keysAddedBeforeFlush[database] = rows.added(to: database)
         writes.append(.mutation(.write(Flush(database: database))))
         return .done
     }
@@ -296,7 +301,7 @@ final class ProcedureRun {
     /// Executes a computed write, and logs the simple writes that it results in, so that an entry's size bounds the time to apply it. A
     /// short `PFADD` is logged unchanged instead, since its result takes up to 12 KiB.
     private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome {
-        let (result, effects): (Outcome, [any WriteOperation]) = try reading {
+        let (result, effects): (Outcome, [any WriteOperation]) = try withRowAccess {
             do { return try write.effects(on: rows, in: engine.interpreter.context(now: time)) } catch is WrongKind {
                 return (.failed(.wrongKind), [])
             }
@@ -312,26 +317,26 @@ final class ProcedureRun {
     }
 
     private func outcome(of query: Query) throws(RequestError) -> Outcome {
-        try begin(.query(query))
+        try prepareKeyAccess(.query(query))
         if procedure.tracker != nil { readKeys.formUnion(Command.query(query).keys.all) }
-        if case .read(let read) = query, !read.isLinear { try reading { try source.budgeted?.chargeLuaSteps(Self.costlyReadSteps) } }
-        let outcome = try reading { try engine.interpreter.answer(query, from: rows, at: time, budget: budget) }
-        try checkMemory(outcome.byteCount)
+        if case .read(let read) = query, !read.isLinear { try withRowAccess { try source.budgeted?.chargeLuaSteps(Self.costlyReadSteps) } }
+        let outcome = try withRowAccess { try engine.interpreter.answer(query, from: rows, at: time, budget: budget) }
+        try enforceMemoryLimit(outcome.byteCount)
         return outcome
     }
 
     /// Aborts the procedure if `byteCount` exceeds the memory limit. Lua's own limit does not cover memory held outside of Lua.
-    private func checkMemory(_ byteCount: Int) throws(RequestError) {
-        guard byteCount > engine.memoryMax else { return }
-        let reason = "the script needs more than \(engine.memoryMax >> 20) MiB of memory"
+    private func enforceMemoryLimit(_ byteCount: Int) throws(RequestError) {
+        guard byteCount > engine.memoryBytesMax else { return }
+        let reason = "the script needs more than \(engine.memoryBytesMax >> 20) MiB of memory"
         stopReason = reason
         throw RequestError("ERR \(reason)")
     }
 
-    private func begin(_ command: Command) throws(RequestError) {
+    private func prepareKeyAccess(_ command: Command) throws(RequestError) {
         guard let keys else {
-            rows.time = try reading { try source.fetched?.time(for: command) } ?? time
-            return try reading { try found.prefetchPatternKeys(of: command, on: rows, engine.interpreter) }
+            rows.time = try withRowAccess { try source.fetched?.time(for: command) } ?? time
+            return try withRowAccess { try readSet.prefetchPatternKeys(of: command, on: rows, engine.interpreter) }
         }
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
         if case .one(let key) = command.keys, isHere(key) { return }
@@ -343,18 +348,18 @@ final class ProcedureRun {
         }
     }
 
-    private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
+    private func withRowAccess<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
         do { return try body() } catch {
-            if error is AnswerTooLarge { try checkMemory(.max) }
-            isUnavailable = true
+            if error is AnswerTooLarge { try enforceMemoryLimit(.max) }
+            areRowsUnavailable = true
             throw .unavailable
         }
     }
 
     /// Answers a query from the table, ignoring this run's staged changes.
     private func answerFromTable(_ query: Query) throws(RequestError) -> Outcome {
-        try begin(.query(query))
-        return try reading { try source.answer(query) }
+        try prepareKeyAccess(.query(query))
+        return try withRowAccess { try source.answer(query) }
     }
 
     /// How many keys each database has.
@@ -363,31 +368,33 @@ final class ProcedureRun {
         var sizes: [Database: Int64] = [:]
         for (number, size) in stored.enumerated() {
             guard let database = Database(Int64(number)) else { break }
-            let before = emptied[database].map { -$0 } ?? (rows.isCleared ? 0 : size ?? 0)
+            let before = keysAddedBeforeFlush[database].map { -$0 } ?? (rows.isCleared ? 0 : size ?? 0)
             sizes[database] = max(0, before + rows.added(to: database))
         }
         return sizes
     }
 
-    private func page(of listed: ListedKeys, after cursor: UInt64, count: Int) throws(RequestError) -> (next: UInt64, keys: [[UInt8]]) {
+    private func page(of listed: ScriptScanAdjuster, after cursor: UInt64, count: Int) throws(RequestError) -> (
+        next: UInt64, keys: [[UInt8]]
+    ) {
         let scan = Query.scan(after: cursor, count: count, pattern: listed.pattern, kind: listed.kind, in: listed.database)
-        let isEmptied = rows.isCleared || emptied[listed.database] != nil
+        let isEmptied = rows.isCleared || keysAddedBeforeFlush[listed.database] != nil
         guard case .page(let next, let stored) = isEmptied ? .page(next: 0, keys: []) : try answerFromTable(scan) else {
             throw .notAllowed
         }
-        return (next, try reading { try listed.page(stored, isLast: next == 0, in: rows, over: found) })
+        return (next, try withRowAccess { try listed.page(stored, isLast: next == 0, in: rows, over: readSet) })
     }
 
     /// Returns the keys that match `pattern`. It stops after the page on which their number reaches `enough`.
     private func allKeys(_ pattern: [UInt8]?, in database: Database, enough: Int = .max) throws(RequestError) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         var next: UInt64 = 0
-        let count = KeysWithPrefix.pageCount(forPattern: pattern)
+        let count = KeysWithPrefix.pageSize(forPattern: pattern)
         repeat {
-            let page = try page(of: ListedKeys(pattern: pattern, kind: nil, database: database), after: next, count: count)
+            let page = try page(of: ScriptScanAdjuster(pattern: pattern, kind: nil, database: database), after: next, count: count)
             keys += page.keys
             next = page.next
-            guard keys.count <= engine.keysReplyMax else { throw RequestError("ERR too many keys: use SCAN") }
+            guard keys.count <= engine.keysCommandResultsMax else { throw RequestError("ERR too many keys: use SCAN") }
         } while next != 0 && keys.count < enough && !shouldStop(after: 0)
         return keys
     }
@@ -395,7 +402,7 @@ final class ProcedureRun {
     /// Returns a random key from the table. If this run deleted that key, or the table has none, it picks one of the first remaining keys.
     private func randomKey(seed: UInt64, in database: Database) throws(RequestError) -> [UInt8]? {
         if case .value(let name?) = try answerFromTable(.randomKey(seed: seed, in: database)),
-            try reading({ try rows.state(of: database.stored(name)) }) != nil
+            try withRowAccess({ try rows.state(of: database.stored(name)) }) != nil
         {
             return name
         }
@@ -423,8 +430,8 @@ final class ProcedureRun {
     {
         let call = try Script.Call(function: arguments)
         let name = String(decoding: call.name, as: UTF8.self).lowercased()
-        guard case .values(let libraries) = try reading({ try source.answer(.libraries) }) else { throw .notAllowed }
-        try reading { try source.budgeted?.chargeLuaSteps(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.inputBytesPerStep) }
+        guard case .values(let libraries) = try withRowAccess({ try source.answer(.libraries) }) else { throw .notAllowed }
+        try withRowAccess { try source.budgeted?.chargeLuaSteps(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.inputBytesPerStep) }
         for library in libraries.lazy.compactMap({ $0.flatMap { try? FunctionLibrary(bytes: $0) } }) {
             guard let function = library.functions.first(where: { String(decoding: $0.name, as: UTF8.self).lowercased() == name }) else {
                 continue
@@ -439,30 +446,30 @@ final class ProcedureRun {
         throw RequestError("ERR Function not found")
     }
 
-    private func reply(_ end: ScriptMachine.End) -> Reply {
-        if case .outOfMemory = end { try? checkMemory(.max) }
+    private func reply(_ end: ScriptMachine.RunResult) -> Reply {
+        if case .outOfMemory = end { try? enforceMemoryLimit(.max) }
         return if case .reply(let reply) = end { .written(reply) } else { .written([]) }
     }
 }
 
-extension ProcedureRun: ScriptCaller {
+extension ProcedureRun: ScriptCallbacks {
     func shouldStop(after steps: Int) -> Bool {
         // Time spent waiting for other nodes does not count as running time.
-        let elapsed = engine.thread.now - startedAt - (keys == nil ? source.fetched?.waitedTime ?? .zero : .zero)
-        if keys == nil, source.hasGuessed {
-            firstGuessAt = firstGuessAt ?? elapsed
-            if elapsed - (firstGuessAt ?? elapsed) > Self.dryRunTimeMax { isUnavailable = true }
+        let elapsed = engine.thread.now - startedAt - (keys == nil ? source.fetched?.timeSpentFetching ?? .zero : .zero)
+        if keys == nil, source.isDryRun {
+            elapsedAtDryRunStart = elapsedAtDryRunStart ?? elapsed
+            if elapsed - (elapsedAtDryRunStart ?? elapsed) > Self.dryRunTimeMax { areRowsUnavailable = true }
         }
-        guard stopReason == nil, !isUnavailable, !needsOtherShard, charge(steps, after: elapsed) else { return true }
+        guard stopReason == nil, !areRowsUnavailable, !needsOtherShard, tryChargeSteps(steps, after: elapsed) else { return true }
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
         } else if elapsed.nanoseconds > engine.timeMax.nanoseconds {
-            checkTimeLimit(after: TimeSpan(nanoseconds: elapsed.nanoseconds))
+            enforceTimeLimit(after: TimeSpan(nanoseconds: elapsed.nanoseconds))
         }
         return stopReason != nil
     }
 
-    private func checkTimeLimit(after elapsed: TimeSpan) {
+    private func enforceTimeLimit(after elapsed: TimeSpan) {
         let limit = source.view?.timeLimit.current ?? engine.timeMax
         guard elapsed > limit else { return }
         let growth = limit - engine.timeMax
@@ -473,7 +480,7 @@ extension ProcedureRun: ScriptCaller {
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
         do throws(RequestError) {
             // Check the limits at each call, because Lua's own check comes only every thousand steps, which may include many costly calls.
-            guard !shouldStop(after: Self.requestSteps + arguments.byteCount / Self.inputBytesPerStep) else { throw .unavailable }
+            guard !shouldStop(after: Self.stepsPerRequest + arguments.byteCount / Self.inputBytesPerStep) else { throw .unavailable }
             return try call(arguments, version)
         } catch {
             return .error(error.text)
@@ -489,8 +496,8 @@ extension ProcedureRun: ScriptCaller {
             throw RequestError("ERR Write commands are not allowed from read-only scripts.")
         }
         // A script can catch the error and retry without end, so only its first denial is logged.
-        if let denial = denial(of: arguments, logs: !wasDenied && !source.hasGuessed) {
-            wasDenied = true
+        if let denial = denial(of: arguments, logs: !hasHadACLDenial && !source.isDryRun) {
+            hasHadACLDenial = true
             throw denial
         }
         if procedure.notes.contains(.calls), answer.calls.count < Self.monitorBytesMax {
@@ -521,7 +528,7 @@ extension ProcedureRun: ScriptCaller {
         return denial(of: arguments, logs: false) == nil ? .granted : .denied
     }
 
-    func log(level: Int, _ text: String) { if !source.hasGuessed { engine.log("script: \(text)") } }
+    func log(level: Int, _ text: String) { if !source.isDryRun { engine.log("script: \(text)") } }
 }
 
 extension RequestError {

@@ -15,7 +15,7 @@ enum RowSource {
     var budgeted: BudgetedRows? { if case .budgeted(let rows) = self { rows } else { nil } }
     var view: ScriptTableView? { if case .view(let view) = self { view } else { nil } }
     var fetched: FetchedRows? { if case .fetched(let rows) = self { rows } else { nil } }
-    var hasGuessed: Bool { fetched?.hasGuessed ?? false }
+    var isDryRun: Bool { fetched?.isDryRun ?? false }
 
     var featureLevel: UInt16 {
         switch self {

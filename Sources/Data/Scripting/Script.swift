@@ -47,7 +47,7 @@ package struct Script {
         /// The source, its hash, or a function's name.
         package let name: UnsafeRawBufferPointer
         package let keyCount: Int
-        let operands: Arguments
+        let keysAndArguments: Arguments
         let isReadOnly: Bool
 
         package init(_ arguments: Arguments, _ reference: Reference) throws(RequestError) {
@@ -65,7 +65,7 @@ package struct Script {
             guard count >= 0 else { throw RequestError("ERR Number of keys can't be negative") }
             name = arguments[1]
             keyCount = Int(count)
-            operands = arguments.dropFirst(3)
+            keysAndArguments = arguments.dropFirst(3)
             self.isReadOnly = isReadOnly
         }
     }

@@ -9,7 +9,7 @@ package final class ScriptCache: Sendable {
         var sources: [HashedKey: [UInt8]] = [:]
         /// Each source's hash. `EVAL` sends the same source repeatedly, and a lookup costs a tenth of computing SHA-1.
         var hashes: [HashedKey: [UInt8]] = [:]
-        var order: Deque<[UInt8]> = []
+        var hashesOldestFirst: Deque<[UInt8]> = []
         var byteCount: Int = 0
     }
 
@@ -25,7 +25,7 @@ package final class ScriptCache: Sendable {
     package var count: Int { state.withLock { $0.sources.count } }
 
     /// The scripts' hashes, oldest first.
-    package var hashes: [[UInt8]] { state.withLock { Array($0.order) } }
+    package var hashes: [[UInt8]] { state.withLock { Array($0.hashesOldestFirst) } }
 
     /// Returns the cached source with this SHA-1, which must be in lower-case hexadecimal.
     package func source(of hash: [UInt8]) -> [UInt8]? { state.withLock { $0.sources[HashedKey(hash)] } }
@@ -37,10 +37,10 @@ package final class ScriptCache: Sendable {
             guard state.sources[HashedKey(hash)] == nil else { return (hash, false) }
             state.sources[HashedKey(hash)] = source
             state.hashes[HashedKey(source)] = hash
-            state.order.append(hash)
+            state.hashesOldestFirst.append(hash)
             state.byteCount += source.count + Self.overheadBytes
-            while state.byteCount > Self.byteCountMax, state.order.count > 1,
-                let oldest = state.sources.removeValue(forKey: HashedKey(state.order.removeFirst()))
+            while state.byteCount > Self.byteCountMax, state.hashesOldestFirst.count > 1,
+                let oldest = state.sources.removeValue(forKey: HashedKey(state.hashesOldestFirst.removeFirst()))
             {
                 state.hashes[HashedKey(oldest)] = nil
                 state.byteCount -= oldest.count + Self.overheadBytes

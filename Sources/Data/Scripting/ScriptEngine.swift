@@ -14,35 +14,35 @@ package final class ScriptEngine: Sendable {
 
     package let cache = ScriptCache()
     /// Function libraries, and scripts that arrived with a call. They are kept apart from `cache`, so that `EVALSHA` can't find them.
-    fileprivate let unlisted = ScriptCache()
+    fileprivate let internalSourceCache = ScriptCache()
     package let history = ScriptHistory()
     let parser: CommandParser
     let interpreter: Interpreter
-    let keysReplyMax: Int
+    let keysCommandResultsMax: Int
     package let shardCount: Atomic<Int>
     /// A script that runs longer is aborted, unless the data that it read has raised the limit (`ScriptTimeLimit`).
     let timeMax: TimeSpan
     /// The memory limit for a script's variables, in bytes. A script that needs more is aborted.
-    let memoryMax: Int = 64 << 20
+    let memoryBytesMax: Int = 64 << 20
     let log: @Sendable (String) -> Void
     /// The thread that compiles scripts and loads libraries.
     let thread: any ScriptThread
     let makeThread: @Sendable () -> any ScriptThread
-    private let idleMachines = Mutex<[SharedMachine]>([])
-    private let commandPort: Mutex<any CommandPort>
-    fileprivate let running = Atomic(0)
+    private let idleMachines = Mutex<[LockedScriptMachine]>([])
+    private let commandLookup: Mutex<any ScriptCommandLookup>
+    fileprivate let runningScriptCount = Atomic(0)
     /// The number of `SCRIPT KILL` calls so far.
     let killCount = Atomic(0)
 
     package init(
-        cluster: ClusterDescription, parser: CommandParser, commands: any CommandPort, keysReplyMax: Int,
+        cluster: ClusterDescription, parser: CommandParser, commands: any ScriptCommandLookup, keysCommandResultsMax: Int,
         log: @escaping @Sendable (String) -> Void, thread: (any ScriptThread)?
     ) {
         self.parser = parser
         interpreter = Interpreter(valueBytesMax: parser.valueBytesMax)
-        self.keysReplyMax = keysReplyMax
+        self.keysCommandResultsMax = keysCommandResultsMax
         self.log = log
-        commandPort = Mutex(commands)
+        commandLookup = Mutex(commands)
         makeThread = { thread ?? DispatchScriptThread() }
         self.thread = makeThread()
         shardCount = Atomic(cluster.shards.count)
@@ -50,30 +50,31 @@ package final class ScriptEngine: Sendable {
     }
 
     /// Whether a script is running, or is queued.
-    package var isBusy: Bool { running.load(ordering: .relaxed) > 0 }
+    package var isBusy: Bool { runningScriptCount.load(ordering: .relaxed) > 0 }
 
-    var commands: any CommandPort { commandPort.withLock { $0 } }
+    var commands: any ScriptCommandLookup { commandLookup.withLock { $0 } }
 
     /// Replaces the command table and ACLs. A running script sees the new rules from its next call on.
-    package func use(_ commands: any CommandPort) { commandPort.withLock { $0 = commands } }
+    package func use(_ commands: any ScriptCommandLookup) { commandLookup.withLock { $0 = commands } }
 
     package func kill() { killCount.add(1, ordering: .relaxed) }
 
     /// Compiles a script. The future holds an error if that fails, and otherwise nil.
     package func compile(_ source: [UInt8], hash: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<[UInt8]?> {
-        thread.submit(for: eventLoop) { [self] in withMachine { $0.compile(Script(source).body, hash: hash, for: LoadingCaller(self)) } }
+        thread.submit(for: eventLoop) { [self] in withMachine { $0.compile(Script(source).body, hash: hash, for: CompileTimeLimiter(self)) }
+        }
     }
 
     /// Runs a function library's source, and returns the library that it defines, or an error.
-    package func library(_ source: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<LoadedLibrary> {
-        thread.submit(for: eventLoop) { [self] in withMachine { LoadedLibrary(source, engine: self, machine: $0) } }
+    package func library(_ source: [UInt8], on eventLoop: any EventLoop) -> EventLoopFuture<LibraryLoadResult> {
+        thread.submit(for: eventLoop) { [self] in withMachine { LibraryLoadResult(source, engine: self, machine: $0) } }
     }
 
     /// Returns the hash under which the Lua machines cache a compiled library.
-    func hash(ofLibrary source: Bytes) -> Bytes { unlisted.insert(source).hash }
+    func hash(ofLibrary source: Bytes) -> Bytes { internalSourceCache.insert(source).hash }
 
     private func withMachine<Value: Sendable>(_ body: (ScriptMachine) -> Value) -> Value {
-        let shared = idleMachines.withLock { $0.popLast() } ?? SharedMachine(memoryMax: memoryMax)
+        let shared = idleMachines.withLock { $0.popLast() } ?? LockedScriptMachine(memoryBytesMax: memoryBytesMax)
         defer { idleMachines.withLock { if $0.count < Self.idleMachinesMax { $0.append(shared) } } }
         return shared.machine.withLock { body($0) }
     }
@@ -91,8 +92,8 @@ package final class ScriptEngine: Sendable {
                 var run = CrossShardRun(source, interpreter)
                 return try? run.result(of: command)
             }
-            running.add(1, ordering: .relaxed)
-            defer { running.subtract(1, ordering: .relaxed) }
+            runningScriptCount.add(1, ordering: .relaxed)
+            defer { runningScriptCount.subtract(1, ordering: .relaxed) }
             return withMachine {
                 ProcedureRun(procedure, at: 0, keys: nil, rows: .fetched(source), killCalls: killCalls, engine: self, machine: $0)
                     .crossShardResult()
@@ -101,21 +102,21 @@ package final class ScriptEngine: Sendable {
     }
 
     /// Returns the port that runs one event loop's cross-shard commands.
-    package func crossShardPort(on eventLoop: any EventLoop) -> any CrossShardPort { CrossShardThreads(self, on: eventLoop) }
+    package func crossShardPort(on eventLoop: any EventLoop) -> any CrossShardPort { CrossShardThreadPool(self, on: eventLoop) }
 
     /// Returns the port that runs one shard's procedures.
     package func port(for keys: [KeyRange], on eventLoop: any EventLoop) -> any ProcedurePort {
-        ShardScripts(engine: self, keys: keys, thread: makeThread(), eventLoop: eventLoop)
+        ShardScriptRunner(engine: self, keys: keys, thread: makeThread(), eventLoop: eventLoop)
     }
 }
 
-private final class SharedMachine: Sendable {
+private final class LockedScriptMachine: Sendable {
     let machine: Mutex<ScriptMachine>
 
-    init(memoryMax: Int) { machine = Mutex(ScriptMachine(memoryMax: memoryMax)) }
+    init(memoryBytesMax: Int) { machine = Mutex(ScriptMachine(memoryBytesMax: memoryBytesMax)) }
 }
 
-private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
+private final class ShardScriptRunner: ProcedurePort, BudgetedProcedurePort {
     private let engine: ScriptEngine
     private let keys: Mutex<[KeyRange]>
     private let thread: any ScriptThread
@@ -135,9 +136,11 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
     func setServedRanges(keys next: [KeyRange]) { keys.withLock { $0 = next } }
 
     func scriptText(of source: Procedure.Source) -> Bytes? {
-        guard let text = source.text else { return engine.cache.source(of: source.hash) ?? engine.unlisted.source(of: source.hash) }
+        guard let text = source.text else {
+            return engine.cache.source(of: source.hash) ?? engine.internalSourceCache.source(of: source.hash)
+        }
         // Verify the hash, since the Lua machines cache compiled scripts by it.
-        return engine.unlisted.insert(text).hash == source.hash ? text : nil
+        return engine.internalSourceCache.insert(text).hash == source.hash ? text : nil
     }
 
     func runOnScriptThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void) {
@@ -149,12 +152,12 @@ private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
     }
 
     func run(_ procedure: Procedure, on view: ScriptTableView, killCalls: Int, completion: @escaping (ProcedureResult?) -> Void) {
-        engine.running.add(1, ordering: .relaxed)
+        engine.runningScriptCount.add(1, ordering: .relaxed)
         let result = thread.submit(for: eventLoop) { [engine, keys = keys.withLock { $0 }] in
             defer {
                 // Close the view on this thread. Freeing its copy of the table's unwritten changes could hold up the event loop.
                 view.close()
-                engine.running.subtract(1, ordering: .relaxed)
+                engine.runningScriptCount.subtract(1, ordering: .relaxed)
             }
             return engine.run(procedure, at: view.time, keys, .view(view), killCalls: killCalls)
         }

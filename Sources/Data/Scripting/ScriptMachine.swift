@@ -13,7 +13,7 @@ enum CallPermission: Int32 {
 }
 
 /// The callbacks that a running script uses.
-protocol ScriptCaller: AnyObject {
+protocol ScriptCallbacks: AnyObject {
     /// Carries out `redis.call`.
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply
     /// Checks whether the ACLs allow the script's user to send this command, without executing it.
@@ -26,73 +26,76 @@ protocol ScriptCaller: AnyObject {
 
 /// A Lua 5.1 interpreter with the environment that Redis scripts expect. Only one thread may use it at a time.
 final class ScriptMachine {
-    enum End {
+    enum RunResult {
         /// The reply, encoded in RESP. It may be an error.
         case reply([UInt8])
         case stopped
         case outOfMemory
     }
 
-    private let memoryMax: Int
+    private let memoryBytesMax: Int
     private var machine: OpaquePointer?
-    fileprivate var caller: (any ScriptCaller)?
+    fileprivate var caller: (any ScriptCallbacks)?
     fileprivate var output: [UInt8] = []
     /// The reply to the last `redis.call`. Lua reads it from this buffer.
     private var callReply = ByteBuffer()
 
     /// The most memory that `output` and `callReply` each keep between runs.
-    private static let keptBytesMax: Int = 64 << 10
+    private static let retainedBufferBytesMax: Int = 64 << 10
 
-    init(memoryMax: Int) { self.memoryMax = memoryMax }
+    init(memoryBytesMax: Int) { self.memoryBytesMax = memoryBytesMax }
 
     deinit { if let machine { ScriptMachineDestroy(machine) } }
 
     /// Runs a script. `hash` is the hash of its source, in hexadecimal.
-    func run(_ call: Script.Call, of source: [UInt8], hash: [UInt8], version: ProtocolVersion, for caller: any ScriptCaller) -> End {
-        end(source, named: hash, for: caller) { machine, name, source in
+    func run(_ call: Script.Call, of source: [UInt8], hash: [UInt8], version: ProtocolVersion, for caller: any ScriptCallbacks) -> RunResult
+    {
+        runInLua(source, named: hash, for: caller) { machine, name, source in
             call.withOperands { ScriptMachineRun(machine, name, source, $0, Int32(version.rawValue)) }
         }
     }
 
     /// Runs a function of a library. `hash` is that of the library's source.
-    func run(function call: Script.Call, of source: [UInt8], hash: [UInt8], version: ProtocolVersion, for caller: any ScriptCaller) -> End {
-        end(source, named: Self.libraryPrefix + hash, for: caller) { machine, name, source in
-            withName([UInt8](call.name)) { function in
+    func run(function call: Script.Call, of source: [UInt8], hash: [UInt8], version: ProtocolVersion, for caller: any ScriptCallbacks)
+        -> RunResult
+    {
+        runInLua(source, named: Self.libraryPrefix + hash, for: caller) { machine, name, source in
+            withCString([UInt8](call.name)) { function in
                 call.withOperands { ScriptMachineCallFunction(machine, name, source, function, $0, Int32(version.rawValue)) }
             }
         }
     }
 
     /// Runs a library's source, and returns the functions that it registers, or an error. `CLua.h` describes the reply's format.
-    func loadLibrary(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCaller) -> End {
-        end(source, named: Self.libraryPrefix + hash, for: caller) { ScriptMachineLoadLibrary($0, $1, $2) }
+    func loadLibrary(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCallbacks) -> RunResult {
+        runInLua(source, named: Self.libraryPrefix + hash, for: caller) { ScriptMachineLoadLibrary($0, $1, $2) }
     }
 
     /// Distinguishes a library's name from that of a script with the same source.
     private static let libraryPrefix = Array("library ".utf8)
 
     /// Compiles a script. Returns the error, or nil on success.
-    func compile(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCaller) -> [UInt8]? {
-        switch end(source, named: hash, for: caller, { ScriptMachineCompile($0, $1, $2) }) {
+    func compile(_ source: [UInt8], hash: [UInt8], for caller: any ScriptCallbacks) -> [UInt8]? {
+        switch runInLua(source, named: hash, for: caller, { ScriptMachineCompile($0, $1, $2) }) {
         case .reply(let error): return error.isEmpty ? nil : error
         case .stopped, .outOfMemory: return Array("-ERR the script is too large to be compiled\r\n".utf8)
         }
     }
 
     /// Calls `run` with the machine, the name and the source, and returns how the run ended.
-    private func end(
-        _ source: [UInt8], named name: [UInt8], for caller: any ScriptCaller,
+    private func runInLua(
+        _ source: [UInt8], named name: [UInt8], for caller: any ScriptCallbacks,
         _ run: (OpaquePointer, UnsafePointer<CChar>?, ScriptBytes) -> ScriptEnd
-    ) -> End {
+    ) -> RunResult {
         self.caller = caller
         defer {
             self.caller = nil
-            output.removeAll(keepingCapacity: output.count <= Self.keptBytesMax)
-            if callReply.capacity > Self.keptBytesMax { callReply = ByteBuffer() }
+            output.removeAll(keepingCapacity: output.count <= Self.retainedBufferBytesMax)
+            if callReply.capacity > Self.retainedBufferBytesMax { callReply = ByteBuffer() }
         }
         guard let machine = machine ?? makeMachine() else { return .outOfMemory }
-        switch source.withUnsafeBytes({ source in withName(name) { run(machine, $0, ScriptBytes(source)) } }) {
-        case ScriptFinished: return .reply(output.count > Self.keptBytesMax ? output : output.withUnsafeBytes { [UInt8]($0) })
+        switch source.withUnsafeBytes({ source in withCString(name) { run(machine, $0, ScriptBytes(source)) } }) {
+        case ScriptFinished: return .reply(output.count > Self.retainedBufferBytesMax ? output : output.withUnsafeBytes { [UInt8]($0) })
         case ScriptStopped: return .stopped
         default:
             // Discard the machine, since what the script left behind may fill all its memory.
@@ -118,7 +121,7 @@ final class ScriptMachine {
             write: { owner, bytes, count in
                 ScriptMachine.at(owner).output += UnsafeRawBufferPointer(start: bytes, count: count)
             })
-        machine = ScriptMachineCreate(host, memoryMax)
+        machine = ScriptMachineCreate(host, memoryBytesMax)
         return machine
     }
 
@@ -136,7 +139,7 @@ final class ScriptMachine {
         return callReply.withUnsafeReadableBytes { ScriptBytes($0) }
     }
 
-    private func withName<Result>(_ hash: [UInt8], _ body: (UnsafePointer<CChar>?) -> Result) -> Result {
+    private func withCString<Result>(_ hash: [UInt8], _ body: (UnsafePointer<CChar>?) -> Result) -> Result {
         withUnsafeTemporaryAllocation(of: CChar.self, capacity: hash.count + 1) { name in
             hash.withUnsafeBytes { UnsafeMutableRawBufferPointer(name).copyMemory(from: $0) }
             name[hash.count] = 0
@@ -161,9 +164,9 @@ extension Arguments {
 
 extension Script.Call {
     fileprivate func withOperands(_ body: (ScriptOperands) -> ScriptEnd) -> ScriptEnd {
-        withUnsafeTemporaryAllocation(of: ScriptBytes.self, capacity: operands.count + 1) { all in
-            for index in 0..<operands.count { all.initializeElement(at: index, to: ScriptBytes(operands[index])) }
-            return body(ScriptOperands(all: all.baseAddress, count: operands.count, keyCount: keyCount))
+        withUnsafeTemporaryAllocation(of: ScriptBytes.self, capacity: keysAndArguments.count + 1) { all in
+            for index in 0..<keysAndArguments.count { all.initializeElement(at: index, to: ScriptBytes(keysAndArguments[index])) }
+            return body(ScriptOperands(all: all.baseAddress, count: keysAndArguments.count, keyCount: keyCount))
         }
     }
 }

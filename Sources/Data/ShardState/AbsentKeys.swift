@@ -10,7 +10,7 @@ package struct AbsentKeys: Hashable, Sendable {
     /// The maximum number of versions. When it would be exceeded, the older half is dropped.
     package static let countMax = 8192
     /// This bit distinguishes an absent key's version from an existing key's version, which is the slot of its last write.
-    private static let mark: UInt64 = 1 << 62
+    private static let absentKeyBit: UInt64 = 1 << 62
 
     /// Maps a key's checksum to its version, so that a long key takes no extra space. A write to a key also counts as a write to every key
     /// with the same checksum.
@@ -18,7 +18,7 @@ package struct AbsentKeys: Hashable, Sendable {
 
     package init(_ versions: [UInt64: UInt64] = [:]) { self.versions = versions }
 
-    static func isVersion(_ number: UInt64) -> Bool { number & mark != 0 }
+    static func isVersion(_ number: UInt64) -> Bool { number & absentKeyBit != 0 }
 
     /// Returns the key's version, or 0 if it is not watched.
     func version(of key: [UInt8]) -> UInt64 { versions.isEmpty ? 0 : versions[Checksum.of(key)] ?? 0 }
@@ -46,11 +46,11 @@ package struct AbsentKeys: Hashable, Sendable {
             let median = versions.values.sorted()[(versions.count - 1) / 2]
             versions = versions.filter { $0.value > median }
         }
-        for key in keys where version(of: key) == 0 { versions[Checksum.of(key)] = Self.mark | slot }
+        for key in keys where version(of: key) == 0 { versions[Checksum.of(key)] = Self.absentKeyBit | slot }
     }
 
     /// Drops the versions of the absent keys that `mutation` has just created. Their rows carry the versions from now on.
-    mutating func forgetWritten(by mutation: Mutation, in rows: some ReadableRows) throws {
+    mutating func dropVersionsOfWrittenKeys(by mutation: Mutation, in rows: some ReadableRows) throws {
         guard !versions.isEmpty else { return }
         for key in mutation.keys.all where try version(of: key) != 0 && rows.state(of: key) != nil {
             versions[Checksum.of(key)] = nil

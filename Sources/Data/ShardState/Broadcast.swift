@@ -4,7 +4,7 @@ package enum Broadcast: Hashable, Sendable {
     /// The source of a script that a client has sent.
     case script([UInt8])
     /// `SCRIPT FLUSH`
-    case scriptsForgotten
+    case scriptsFlushed
     /// `SCRIPT KILL`
     case scriptsKilled
     /// A `PubSubPacket`, for one node that supports feature level 4.

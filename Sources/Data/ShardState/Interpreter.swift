@@ -31,7 +31,7 @@ package struct Interpreter: Hashable, Sendable {
     // MARK: Mutations
 
     /// Adopts the rules and limits of `command`'s entry. Nil restores the defaults.
-    mutating func followRules(of command: SessionCommand?) {
+    mutating func adoptRules(of command: SessionCommand?) {
         isBelowLevel3 = command.map { $0.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: $0.mutation.kind) } ?? false
         rules = command?.rules ?? .newest
         answerBytesMax = command?.answerBytesMax.map(Int.init) ?? .max
@@ -44,7 +44,7 @@ package struct Interpreter: Hashable, Sendable {
     }
 
     /// If the mutation is a flush, cancels the copies of incoming merges. That happens at the flush's own slot, even if it has to wait.
-    mutating func noteArrival(of mutation: Mutation) {
+    mutating func cancelMergesIfFlush(of mutation: Mutation) {
         guard transfers.all.count > 1, transfers.isMerging else { return }
         let whole: Mutation = if case .twoPhase(.prepare(let request)) = mutation { .transaction(request.transaction) } else { mutation }
         if whole.isFlush { transfers.cancelIncomingMergeCopies() }
@@ -52,12 +52,12 @@ package struct Interpreter: Hashable, Sendable {
 
     /// Runs a whole command in one step. A transaction that exceeds `limit` changes no row, and throws `TooMuchWork`.
     mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows, limit: WorkLimit? = nil) throws -> Outcome {
-        followRules(of: command)
-        defer { followRules(of: nil) }
+        adoptRules(of: command)
+        defer { adoptRules(of: nil) }
         guard serves(command.mutation, rules: command.rules) else { return .failed(.keysElsewhere) }
         let largestID = rows.largestID
         let outcome = try perform(command.mutation, slot: slot, on: &rows, limit: limit)
-        if rows.largestID != largestID { try absentKeys.forgetWritten(by: command.mutation, in: rows) }
+        if rows.largestID != largestID { try absentKeys.dropVersionsOfWrittenKeys(by: command.mutation, in: rows) }
         return outcome
     }
 
@@ -68,7 +68,7 @@ package struct Interpreter: Hashable, Sendable {
             return try commitIfAnswerFits(to: &rows, slot: slot) { try perform(write, slot: slot, on: &$0, budget: budget) } ?? .done
         case .write(let write): return try perform(write, slot: slot, on: &rows)
         case .transaction(let transaction): return try perform(transaction, slot: slot, on: &rows, limit: limit)
-        // Reached only when a leader predicts outcomes. An entry in the log runs through `SharedRun`.
+        // Reached only when a leader predicts outcomes. An entry in the log runs through `SharedWritesStepper`.
         case .shared(let shared): return .transaction(try shared.writes.map { try perform($0, slot: slot, on: &rows) })
         case .procedure: return .transaction(nil)
         case .changeLibraries(let change): return libraries.apply(change)
@@ -79,7 +79,7 @@ package struct Interpreter: Hashable, Sendable {
             return outcome
         case .removeExpired(let keys, _):
             return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
-        case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ transfers.slotsBefore, in: rows)
+        case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ transfers.sourceSlotCount, in: rows)
         // `StateMachine` handles the first six, and the table's owner compares the hashes.
         case .openSession, .keepSession, .step, .resetClock, .cancel, .twoPhase, .compareTables, .compareRows: return .done
         }
@@ -143,8 +143,8 @@ package struct Interpreter: Hashable, Sendable {
         for key in keys {
             if let state = try rows.state(of: key) {
                 // In a hash, only some fields may have expired. If expired fields remain, the row stays due for removal.
-                guard state.kind == .hash, try limit == nil || rows.drainDueFields(of: key, &progress, slot: slot) else { continue }
-                try rows.removeDueFields(of: key, slot: slot)
+                guard state.kind == .hash, try limit == nil || rows.drainExpiredFields(of: key, &progress, slot: slot) else { continue }
+                try rows.removeExpiredFields(of: key, slot: slot)
             } else {
                 _ = try rows.remove(key)
                 count += 1
@@ -167,10 +167,12 @@ package struct Interpreter: Hashable, Sendable {
     /// Answers a query within a transaction or script. `AnswerTooLarge` aborts the whole transaction or script.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64, budget: AnswerBudget) throws -> Outcome {
         guard transfers.servesAll || transfers.serves(.query(query), rules: rules) else { return .failed(.keysElsewhere) }
-        do { return try answerServed(query, from: rows, at: time, budget) } catch is WrongKind { return .failed(.wrongKind) }
+        do { return try answerIgnoringOwnership(query, from: rows, at: time, budget) } catch is WrongKind { return .failed(.wrongKind) }
     }
 
-    private func answerServed(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws -> Outcome {
+    private func answerIgnoringOwnership(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws
+        -> Outcome
+    {
         switch query {
         case .get(let key): .value(try rows.value(of: key))
         case .read(let read): try read.answer(from: rows, in: context(now: max(time, rows.time), budget: budget))
@@ -185,7 +187,7 @@ package struct Interpreter: Hashable, Sendable {
         -> Outcome
     {
         switch query {
-        case .get, .read: return try answerServed(query, from: rows, at: time, budget)
+        case .get, .read: return try answerIgnoringOwnership(query, from: rows, at: time, budget)
         case .scan(let after, let count, let pattern, let kind, let database):
             return try keyspace(rows).page(after: after, count: count, pattern: pattern, kind, in: database)
         case .count: return .integer(try keyspace(rows).size(of: .first))
@@ -197,7 +199,8 @@ package struct Interpreter: Hashable, Sendable {
         case .libraries: return .values(libraries.all.map(\.bytes))
         case .rows(let keys): return .items(try keys.map { try Self.row(of: $0, in: rows) })
         case .movingRows(let keys):
-            return .items(try [.rows(keys: keys), .modifiedSlots(keys: keys)].map { try answerServed($0, from: rows, at: time, budget) })
+            return .items(
+                try [.rows(keys: keys), .modifiedSlots(keys: keys)].map { try answerIgnoringOwnership($0, from: rows, at: time, budget) })
         case .transfers: return transfers.outcome
         case .elements(let collection, let range, let limit):
             return .values(try rows.elements(in: range, of: collection, limit: limit).flatMap { [$0.subkey, $0.value] })
@@ -234,10 +237,10 @@ package struct Interpreter: Hashable, Sendable {
 
     private mutating func perform(_ transaction: Transaction, slot: UInt64, on rows: inout some Rows, limit: WorkLimit?) throws -> Outcome {
         let preconditions = transaction.preconditions
-        guard try holds(transaction.conditions, in: rows), try transaction.matchesExpectedRows(in: rows) else {
+        guard try areSatisfied(transaction.conditions, in: rows), try transaction.matchesExpectedRows(in: rows) else {
             return preconditions == nil ? .transaction(nil) : .failed(.outOfOrder)
         }
-        if let preconditions, try !holds(preconditions, transaction.expected, in: rows) { return .failed(.outOfOrder) }
+        if let preconditions, try !areSatisfied(preconditions, transaction.expected, in: rows) { return .failed(.outOfOrder) }
         if !isBelowLevel3, transaction.isPipelinedRead {
             return try answer(pipelined: transaction, from: StagedRows(over: rows, limit: limit))
         }
@@ -248,13 +251,13 @@ package struct Interpreter: Hashable, Sendable {
 
     /// Checks the conditions of this shard's part of a cross-shard transaction, and computes its results. Changes nothing.
     func vote(on part: Transaction, of command: SessionCommand, slot: UInt64, over rows: some Rows) throws -> Vote {
-        guard try holds(part.conditions, in: rows) else { return .refused(.transaction(nil)) }
+        guard try areSatisfied(part.conditions, in: rows) else { return .refused(.transaction(nil)) }
         guard try part.matchesExpectedRows(in: rows),
-            try part.preconditions.map({ try holds($0, part.expected, in: rows) }) ?? true
+            try part.preconditions.map({ try areSatisfied($0, part.expected, in: rows) }) ?? true
         else { return .conflict }
         if part.reply != nil { return .prepared(slot: slot, outcomes: []) }
         var copy = self
-        copy.followRules(of: command)
+        copy.adoptRules(of: command)
         // A part with short answers can't fail, so its commit may run in steps and deliver the results.
         let isShort = Self.hasShortAnswers(part, within: copy.answerBytesMax)
         do {
@@ -279,7 +282,7 @@ package struct Interpreter: Hashable, Sendable {
     func answer(pipelined command: SessionCommand, from rows: some ReadableRows) throws -> Outcome {
         guard case .transaction(let transaction) = command.mutation else { preconditionFailure("only transactions read in the log") }
         var interpreter = self
-        interpreter.followRules(of: command)
+        interpreter.adoptRules(of: command)
         return try interpreter.answer(pipelined: transaction, from: rows)
     }
 
@@ -312,7 +315,7 @@ package struct Interpreter: Hashable, Sendable {
                     case .mutation: preconditionFailure("a transaction has no other mutations than writes")
                     }
                 // Drop the absent-key versions after each command, since a later command may delete the key again.
-                if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
+                if case .mutation(let mutation) = command { try absentKeys.dropVersionsOfWrittenKeys(by: mutation, in: staged) }
                 if isAnswered { try answers.append(outcome) }
             }
         } catch is AnswerTooLarge {
@@ -322,7 +325,7 @@ package struct Interpreter: Hashable, Sendable {
     }
 
     private func answer(_ transaction: Transaction, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
-        guard try holds(transaction.conditions, in: rows), try transaction.matchesExpectedRows(in: rows) else {
+        guard try areSatisfied(transaction.conditions, in: rows), try transaction.matchesExpectedRows(in: rows) else {
             return .transaction(nil)
         }
         var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax, rules: rules)
@@ -334,12 +337,12 @@ package struct Interpreter: Hashable, Sendable {
         return .transaction(answers.outcomes)
     }
 
-    private func holds(_ conditions: [WatchedKey], in rows: some ReadableRows) throws -> Bool {
+    private func areSatisfied(_ conditions: [WatchedKey], in rows: some ReadableRows) throws -> Bool {
         for watched in conditions where try !watched.isUnchanged(version(of: watched.key, in: rows)) { return false }
         return true
     }
 
-    private func holds(_ preconditions: Preconditions, _ expected: [ExpectedRow], in rows: some ReadableRows) throws -> Bool {
+    private func areSatisfied(_ preconditions: Preconditions, _ expected: [ExpectedRow], in rows: some ReadableRows) throws -> Bool {
         if wasClockReset, preconditions.time > rows.time { return false }
         if let digest = preconditions.keySet, try Preconditions.digest(of: answer(.keySet, from: rows)) != digest { return false }
         if let digest = preconditions.libraries, try Preconditions.digest(of: answer(.libraries, from: rows)) != digest { return false }

@@ -16,8 +16,8 @@ struct Keyspace<Base: ReadableRows> {
     }
 
     private func storedRandomKey(seed: UInt64, in database: Database) throws -> Key? {
-        let indexed = indexed(database)
-        var draw = RandomKey(seed: seed, onlyIn: indexed)
+        let databaseIfIndexHelps = databaseIfIndexHelps(database)
+        var draw = RandomKey(seed: seed, onlyIn: databaseIfIndexHelps)
         let size = rows.size(of: database)
         guard size > 0 else { return nil }
         let checksExpiry = needsExpiryCheck(in: database)
@@ -27,10 +27,10 @@ struct Keyspace<Base: ReadableRows> {
             return try !checksExpiry || rows.state(of: key) != nil
         }
         for _ in 0..<64 { if let key = try draw.draw(from: rows), try isWanted(key) { return key } }
-        var page = try rows.keys(after: 0, limit: scanCountMax, onlyIn: indexed)
+        var page = try rows.keys(after: 0, limit: scanCountMax, onlyIn: databaseIfIndexHelps)
         while let last = page.last {
             if let found = try page.first(where: { try isWanted($0.key) }) { return found.key }
-            page = try rows.keys(after: last.id, limit: scanCountMax, onlyIn: indexed)
+            page = try rows.keys(after: last.id, limit: scanCountMax, onlyIn: databaseIfIndexHelps)
         }
         return nil
     }
@@ -40,8 +40,8 @@ struct Keyspace<Base: ReadableRows> {
     func page(after: UInt64, count: Int, pattern: Bytes?, _ kind: KeyKind?, in database: Database?) throws -> Outcome {
         let limit = min(max(count, 1), scanCountMax)
         let glob = pattern.map { Glob($0) }
-        let candidates = after == 0 ? try shownKeys(withPrefix: glob?.literalPrefix ?? [], count: count, in: database) : nil
-        var (keys, next): ([Key], UInt64) = try candidates.map { ($0, 0) } ?? shownKeys(after: after, limit: limit, in: database)
+        let candidates = after == 0 ? try visibleKeys(withPrefix: glob?.literalPrefix ?? [], count: count, in: database) : nil
+        var (keys, next): ([Key], UInt64) = try candidates.map { ($0, 0) } ?? visibleKeys(after: after, limit: limit, in: database)
         if let glob { keys = keys.filter { glob.matches(name(of: $0, in: database)) } }
         if let kind {
             keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false }
@@ -55,24 +55,24 @@ struct Keyspace<Base: ReadableRows> {
     private func needsExpiryCheck(in database: Database) -> Bool { rules.hidesExpiredKeys && rows.ttlCounts.hasKeys(in: database) }
 
     /// Returns `database` if using its index avoids reading the rows of other databases, and otherwise nil.
-    private func indexed(_ database: Database?) -> Database? {
+    private func databaseIfIndexHelps(_ database: Database?) -> Database? {
         database.flatMap { rules.usesIndex(of: $0) && rows.size(of: $0) != rows.count ? $0 : nil }
     }
 
     /// Returns all keys of the database that begin with `prefix`. Returns nil if the scan must go by row id instead: when more than `count`
     /// rows have the prefix, or when one such page covers the whole database anyway.
-    private func shownKeys(withPrefix prefix: Bytes, count: Int, in database: Database?) throws -> [Key]? {
+    private func visibleKeys(withPrefix prefix: Bytes, count: Int, in database: Database?) throws -> [Key]? {
         guard rules >= .seventh, !prefix.isEmpty, let database else { return nil }
         let limit = min(max(count, 1), KeysWithPrefix.countMax)
-        if indexed(database) != nil, rows.size(of: database) <= min(limit, scanCountMax) { return nil }
+        if databaseIfIndexHelps(database) != nil, rows.size(of: database) <= min(limit, scanCountMax) { return nil }
         return try rows.keys(withPrefix: prefix, limit: limit)?.filter {
-            Database(of: $0) == database && (transfers.servesAll || transfers.shows($0))
+            Database(of: $0) == database && (transfers.servesAll || transfers.isVisibleInScan($0))
         }
     }
 
     /// Returns the keys after a row id, and the next cursor. From feature level 4 on, rows of other databases and other shards do not count
     /// towards `limit`.
-    private func shownKeys(after: UInt64, limit: Int, in database: Database?) throws -> ([Key], next: UInt64) {
+    private func visibleKeys(after: UInt64, limit: Int, in database: Database?) throws -> ([Key], next: UInt64) {
         let size = database.map(rows.size) ?? rows.count
         let hasOthers = size != rows.count
         let fills = rules >= .fourth && database != nil
@@ -83,10 +83,12 @@ struct Keyspace<Base: ReadableRows> {
         var readCount = 0
         while keys.count < limit, readCount < rowsMax {
             let wanted = min(max(limit, readCount), rowsMax - readCount)
-            let found = try rows.keys(after: position, limit: wanted, onlyIn: indexed(database))
+            let found = try rows.keys(after: position, limit: wanted, onlyIn: databaseIfIndexHelps(database))
             for row in found where keys.count < limit {
                 position = row.id
-                if transfers.servesAll || transfers.shows(row.key), !hasOthers || Database(of: row.key) == database { keys.append(row.key) }
+                if transfers.servesAll || transfers.isVisibleInScan(row.key), !hasOthers || Database(of: row.key) == database {
+                    keys.append(row.key)
+                }
             }
             if position >= rows.largestID || found.count < wanted && position >= found.last?.id ?? 0 { return (keys, 0) }
             // End the scan early if the page has as many keys as the database, and the enclosing transaction deleted none of them.

@@ -52,9 +52,9 @@ package enum Mutation: Sendable {
         case transfer = 28
         case watchAbsent = 32
         case step = 34
-        case unlockingStep = 42
+        case stepUnlockingFlushes = 42
         case resetClock = 43
-        case skippingRemoval = 44
+        case removeExpiredSkippingUsed = 44
         case cancel = 45
         case shared = 46
     }
@@ -76,10 +76,10 @@ package enum Mutation: Sendable {
         case .changeLibraries: Kind.changeLibraries.rawValue
         case .transfer: Kind.transfer.rawValue
         case .twoPhase(let step): step.kind.rawValue
-        case .removeExpired(_, let skipsUsed): (skipsUsed ? Kind.skippingRemoval : Kind.removeExpired).rawValue
+        case .removeExpired(_, let skipsUsed): (skipsUsed ? Kind.removeExpiredSkippingUsed : Kind.removeExpired).rawValue
         case .cancel: Kind.cancel.rawValue
         case .watchAbsent: Kind.watchAbsent.rawValue
-        case .step(_, let unlocksFlushes): (unlocksFlushes ? Kind.unlockingStep : Kind.step).rawValue
+        case .step(_, let unlocksFlushes): (unlocksFlushes ? Kind.stepUnlockingFlushes : Kind.step).rawValue
         case .resetClock: Kind.resetClock.rawValue
         case .openSession: Kind.openSession.rawValue
         case .keepSession: Kind.keepSession.rawValue
@@ -232,11 +232,11 @@ package enum Mutation: Sendable {
                 try reader.readList { (item) throws(CodingError) in
                     CommandID(session: SessionID(rawValue: try item.read()), sequence: try item.read())
                 })
-        case .removeExpired, .skippingRemoval:
+        case .removeExpired, .removeExpiredSkippingUsed:
             let count = try reader.readVarint()
             var keys = count == 0 ? [] : [firstKey]
             while keys.count < count { keys.append(try reader.readCounted()) }
-            self = .removeExpired(keys: keys, skipsUsed: kind == Kind.skippingRemoval.rawValue)
+            self = .removeExpired(keys: keys, skipsUsed: kind == Kind.removeExpiredSkippingUsed.rawValue)
         case .watchAbsent: self = .watchAbsent(keys: try reader.readList())
         case .openSession: self = .openSession(timeToLive: try reader.read())
         case .keepSession:
@@ -247,7 +247,7 @@ package enum Mutation: Sendable {
             }
             self = .keepSession(unanswered: unanswered)
         case .step: self = .step(workMax: try reader.read())
-        case .unlockingStep: self = .step(workMax: try reader.read(), unlocksFlushes: true)
+        case .stepUnlockingFlushes: self = .step(workMax: try reader.read(), unlocksFlushes: true)
         case .resetClock: self = .resetClock(wallTime: try reader.read())
         case .compareTables: self = .compareTables(slot: try reader.read(), hash: try reader.read())
         case .compareRows: self = .compareRows(slot: try reader.read(), hash: try reader.read())

@@ -102,7 +102,7 @@ package struct Procedure: Hashable, Sendable {
     }
 
     /// Keeps only the scripts' hashes. A replica that lacks a script refuses the procedure, and the retry includes the texts.
-    package mutating func dropTexts() { sources = sources.map { Source(hash: $0.hash, text: nil) } }
+    package mutating func dropScriptTexts() { sources = sources.map { Source(hash: $0.hash, text: nil) } }
 }
 
 /// The byte form: flags u8 (bit 0 transaction, bits 1 to 6 the database, bit 7 feature level 3), version u8, the optional user, keys,
@@ -111,7 +111,7 @@ package struct Procedure: Hashable, Sendable {
 ///
 /// Releases up to 0.5.0 use position 1, and bit 0 of the second flags, to allow an answer without a log entry. Both are ignored now.
 extension Procedure {
-    private static let thirdLevelFlag: UInt8 = 0x80
+    private static let featureLevel3Flag: UInt8 = 0x80
 
     var byteCount: Int {
         let requested = requests.reduce((tracker == nil ? 20 : 28) + (user?.count ?? 0)) { sum, request in
@@ -122,7 +122,7 @@ extension Procedure {
     }
 
     func write(to writer: inout ByteWriter) {
-        writer.write(database.number << 1 | (isTransaction ? 1 : 0) | (position == nil ? 0 : Self.thirdLevelFlag))
+        writer.write(database.number << 1 | (isTransaction ? 1 : 0) | (position == nil ? 0 : Self.featureLevel3Flag))
         writer.write(replyVersion)
         writer.write(optional: user)
         writer.write(list: keys)
@@ -140,7 +140,7 @@ extension Procedure {
 
     init(from reader: inout ByteReader) throws(CodingError) {
         let flags = try reader.read(UInt8.self)
-        guard let database = Database(Int64((flags & ~Self.thirdLevelFlag) >> 1)) else { throw .malformed("the flags of a procedure") }
+        guard let database = Database(Int64((flags & ~Self.featureLevel3Flag) >> 1)) else { throw .malformed("the flags of a procedure") }
         let version = try reader.read(UInt8.self)
         let user = try reader.readOptional()
         let keys = try reader.readList()
@@ -149,7 +149,7 @@ extension Procedure {
         self.init(
             watched: watched, requests: requests, database: database, isTransaction: flags & 1 == 1, replyVersion: version, keys: keys,
             user: user)
-        guard flags & Self.thirdLevelFlag != 0 else { return }
+        guard flags & Self.featureLevel3Flag != 0 else { return }
         let number: UInt8 = try reader.read()
         position = number == 1 ? .amongProcedures : Position(rawValue: number)
         guard position != nil else { throw .malformed("the position of a procedure") }

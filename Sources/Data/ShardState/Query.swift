@@ -48,7 +48,7 @@ package enum Query: ByteForm, Sendable {
     case deferredOutcomes([CommandID])
     /// A read by a cross-shard transaction.
     indirect case part(PartRead)
-    /// Runs a read-only procedure. The answer is its reply, or `ScriptRead.needsEntry`.
+    /// Runs a read-only procedure. The answer is its reply, or `ScriptRead.needsLogEntry`.
     indirect case script(ScriptRead)
 
     /// Whether the query's operands alone show that it is too much work for the table's thread.
@@ -121,12 +121,12 @@ package enum Query: ByteForm, Sendable {
 
     /// False for a node's internal reads: for a split, a script or its blocked clients. Those must be answered by the node's own table, in
     /// order with the changes that the table reports.
-    package var isOfClient: Bool {
+    package var isFromClient: Bool {
         switch self {
         case .get, .count, .randomKey, .scan(_, _, _, _, _?), .part: true
         case .read(let read): !(read is AwaitElements)
         case .transaction(let transaction):
-            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.isOfClient } else { false } }
+            transaction.commands.allSatisfy { if case .query(let part) = $0 { part.isFromClient } else { false } }
         default: false
         }
     }

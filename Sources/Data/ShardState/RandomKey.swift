@@ -28,7 +28,7 @@ struct RandomKey {
             guard let id = randomCandidateID(below: end) else { return nil }
             let next = try rows.keys(after: id - 1, limit: 1, onlyIn: database).first
             if let next, next.id == id { return next.key }
-            leaveOut(id..<min(next?.id ?? end, end))
+            excludeGap(id..<min(next?.id ?? end, end))
         }
         guard let id = randomCandidateID(below: end) else { return nil }
         let index = random.number(below: Self.drawsMax)
@@ -48,7 +48,7 @@ struct RandomKey {
         return id
     }
 
-    private mutating func leaveOut(_ gap: Range<UInt64>) {
+    private mutating func excludeGap(_ gap: Range<UInt64>) {
         // Remove the ranges that were found earlier for the same gap. The new range contains them.
         gaps.removeAll { $0.upperBound == gap.upperBound }
         let index = gaps.firstIndex { $0.lowerBound > gap.lowerBound } ?? gaps.count

@@ -9,13 +9,13 @@ package struct ScriptRead: Sendable {
     package typealias Run = @Sendable (any ReadableRows, StateMachine, _ time: UInt64) throws -> Answer
 
     /// The answer if the procedure can't run as a read, and needs a log entry. It had no effect.
-    package static let needsEntry: Outcome = .failed(.conflict)
+    package static let needsLogEntry: Outcome = .failed(.conflict)
 
     package let procedure: Procedure
     /// Set by the replica that receives the query, since the table has no Lua interpreter.
     package let run: Run
 
-    package init(_ procedure: Procedure, run: @escaping Run = { _, _, _ in (needsEntry, 0) }) {
+    package init(_ procedure: Procedure, run: @escaping Run = { _, _, _ in (needsLogEntry, 0) }) {
         self.procedure = procedure
         self.run = run
     }

@@ -53,7 +53,7 @@ package struct SessionCommand: Hashable, Sendable {
     /// Returns the work limit for a transaction that can't run in steps, and so blocks all other keys of the shard. With the usual
     /// `workMax` it is 1.5 million units. Nil below feature level 7.
     func makeSingleStepWorkLimit() -> WorkLimit? {
-        rules >= .seventh ? workMax.map { WorkLimit(64 * Int($0), countsWholeStrings: false, countsKeptBytes: true) } : nil
+        rules >= .seventh ? workMax.map { WorkLimit(64 * Int($0), chargesWholeStrings: false, chargesLoadedBytes: true) } : nil
     }
 
     /// Whether the command holds a pipeline's reads. Always false below feature level 3, where such a transaction is like any other.
@@ -95,14 +95,14 @@ extension SessionCommand: ByteForm {
     package static let version: UInt8 = 1
     private static let longKeyVersion: UInt8 = 2
     private static let orderedBit: UInt64 = 1 << 63
-    private static let mayCloseSessionMark: UInt8 = 7
+    private static let mayCloseSessionByte: UInt8 = 7
     /// The maximum length of the first key in version 1. A database suffix can make a stored key longer than this.
     package static let keyBytesMax = Int(UInt16.max)
 
     /// The offset of `SharedWrites` in an entry. It is fixed, since such an entry has no first key.
-    private static let sharedOffset = 36
-    private static let limitByteCount = MemoryLayout<UInt32>.size
-    private static let workByteCount: Int = MemoryLayout<UInt16>.size
+    private static let sharedWritesOffset = 36
+    private static let answerLimitByteCount = MemoryLayout<UInt32>.size
+    private static let workLimitByteCount: Int = MemoryLayout<UInt16>.size
     private static let timeByteCount = MemoryLayout<UInt64>.size
 
     package var byteCount: Int { 40 + mutation.byteCount }
@@ -122,11 +122,13 @@ extension SessionCommand: ByteForm {
         mutation.writeRest(to: &writer)
         if let answerBytesMax, Self.hasAnswerLimit(kind: kind) { writer.write(answerBytesMax) }
         if let workMax, Self.takesSteps(kind: kind) { writer.write(workMax) }
-        if let mark = rules.mark, Self.hasAnswerLimit(kind: kind) || workMax != nil && Self.isMarkedFlush(kind: kind, rules: rules) {
+        if let mark = rules.mark,
+            Self.hasAnswerLimit(kind: kind) || workMax != nil && Self.isFlushWithFeatureLevel(kind: kind, rules: rules)
+        {
             writer.write(mark)
         }
         if Self.hasTime(kind: kind) { writer.write(time) }
-        if mayCloseAnotherSession { writer.write(Self.mayCloseSessionMark) }
+        if mayCloseAnotherSession { writer.write(Self.mayCloseSessionByte) }
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
@@ -146,13 +148,14 @@ extension SessionCommand: ByteForm {
         }
         let mutation = try Mutation(kind: kind, firstKey: key, restFrom: &reader)
         let timeByteCount = hasTime ? Self.timeByteCount : 0
-        let hasLimit = Self.hasAnswerLimit(kind: kind) && reader.remaining >= Self.limitByteCount + timeByteCount
+        let hasLimit = Self.hasAnswerLimit(kind: kind) && reader.remaining >= Self.answerLimitByteCount + timeByteCount
         let answerBytesMax = hasLimit ? try reader.read(UInt32.self) : nil
         let hasWork = Self.takesSteps(kind: kind) && hasLimit == Self.hasAnswerLimit(kind: kind)
-        let isMarked = (hasLimit || kind == Flush.oneDatabaseKind) && reader.remaining == Self.workByteCount + 1 + timeByteCount
-        let workMax = isMarked || hasWork && reader.remaining == Self.workByteCount + timeByteCount ? try reader.read(UInt16.self) : nil
+        let isMarked = (hasLimit || kind == Flush.oneDatabaseKind) && reader.remaining == Self.workLimitByteCount + 1 + timeByteCount
+        let workMax =
+            isMarked || hasWork && reader.remaining == Self.workLimitByteCount + timeByteCount ? try reader.read(UInt16.self) : nil
         guard let rules = isMarked ? EntryRules(mark: try reader.read()) : .unmarked,
-            !isMarked || hasLimit || Self.isMarkedFlush(kind: kind, rules: rules)
+            !isMarked || hasLimit || Self.isFlushWithFeatureLevel(kind: kind, rules: rules)
         else {
             throw .malformed("the feature level of a command")
         }
@@ -161,14 +164,14 @@ extension SessionCommand: ByteForm {
             isOrdered: previous & Self.orderedBit != 0,
             mutation: mutation, time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax, workMax: workMax, rules: rules)
         if kind == Mutation.Kind.openSession.rawValue, reader.remaining == 1 {
-            guard try reader.read(UInt8.self) == Self.mayCloseSessionMark else { throw .malformed("the feature level of a command") }
+            guard try reader.read(UInt8.self) == Self.mayCloseSessionByte else { throw .malformed("the feature level of a command") }
             mayCloseAnotherSession = true
         }
     }
 
     /// Sets `mayCloseAnotherSession` in an `openSession` that does not have it yet. Leaves other commands as they are.
     package static func allowClosingAnotherSession(in bytes: inout [UInt8]) {
-        if bytes.count > 1, bytes[1] == Mutation.Kind.openSession.rawValue { bytes.append(mayCloseSessionMark) }
+        if bytes.count > 1, bytes[1] == Mutation.Kind.openSession.rawValue { bytes.append(mayCloseSessionByte) }
     }
 
     /// Whether the command has the form of version 2.
@@ -177,16 +180,16 @@ extension SessionCommand: ByteForm {
     /// Calls `body` with the first key of each command in an entry, and decodes nothing else.
     package static func forEachFirstKey(in bytes: [UInt8], _ body: (UnsafeRawBufferPointer) -> Void) {
         guard isShared(bytes) else { return firstKey(in: bytes)?.withUnsafeBytes(body) ?? () }
-        bytes[sharedOffset...].withUnsafeBytes {
+        bytes[sharedWritesOffset...].withUnsafeBytes {
             var reader = ByteReader($0)
             try? SharedWrites.forEachWrite(in: &reader) { _, key, _ in body(key) }
         }
     }
 
     /// How many commands an entry counts as against limits. A malformed entry counts as at least one.
-    package static func commandCount(in bytes: [UInt8]) -> Int { isShared(bytes) ? max(1, Int(bytes[sharedOffset])) : 1 }
+    package static func commandCount(in bytes: [UInt8]) -> Int { isShared(bytes) ? max(1, Int(bytes[sharedWritesOffset])) : 1 }
 
-    private static func isShared(_ bytes: [UInt8]) -> Bool { bytes.count > sharedOffset && bytes[1] == Mutation.Kind.shared.rawValue }
+    private static func isShared(_ bytes: [UInt8]) -> Bool { bytes.count > sharedWritesOffset && bytes[1] == Mutation.Kind.shared.rawValue }
 
     /// Returns the first key without decoding the rest, or nil if it is empty.
     private static func firstKey(in bytes: [UInt8]) -> ArraySlice<UInt8>? {
@@ -204,11 +207,11 @@ extension SessionCommand: ByteForm {
         }
         guard hasAnswerLimit(kind: bytes[1]) else {
             withUnsafeBytes(of: workMax.littleEndian, insert)
-            if isMarkedFlush(kind: bytes[1], rules: rules) { withUnsafeBytes(of: rules.rawValue, insert) }
+            if isFlushWithFeatureLevel(kind: bytes[1], rules: rules) { withUnsafeBytes(of: rules.rawValue, insert) }
             return
         }
         let all = UInt64(answerBytesMax) | UInt64(workMax) << 32 | UInt64(rules.rawValue) << 48
-        let count = limitByteCount + workByteCount + (rules.mark == nil ? 0 : 1)
+        let count = answerLimitByteCount + workLimitByteCount + (rules.mark == nil ? 0 : 1)
         withUnsafeBytes(of: all.littleEndian) { insert(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 
@@ -269,7 +272,9 @@ extension SessionCommand: ByteForm {
 
     /// Whether the command is a `FLUSHDB` that carries a feature level, although it has no answer limit. Release 0.6.0 can't read that
     /// form.
-    private static func isMarkedFlush(kind: UInt8, rules: EntryRules) -> Bool { kind == Flush.oneDatabaseKind && rules >= .seventh }
+    private static func isFlushWithFeatureLevel(kind: UInt8, rules: EntryRules) -> Bool {
+        kind == Flush.oneDatabaseKind && rules >= .seventh
+    }
 
     static func hasAnswerLimit(kind: UInt8) -> Bool {
         kind == Mutation.Kind.transaction.rawValue || kind == Mutation.Kind.collection.rawValue || kind == Mutation.Kind.shared.rawValue
@@ -292,6 +297,6 @@ extension SessionCommand: ByteForm {
     /// Whether a kind that the shard itself defines has a time and takes steps. Nil for the kinds that `Catalog` defines.
     private static func hasTimeAndSteps(ownKind kind: UInt8) -> Bool? {
         hasAnswerLimit(kind: kind)
-            ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired || $0 == .skippingRemoval || $0 == .resetClock }
+            ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired || $0 == .removeExpiredSkippingUsed || $0 == .resetClock }
     }
 }

@@ -48,8 +48,8 @@ package struct StateMachine: Hashable, Sendable {
         report: (ApplyEvent, inout Base) throws -> Void = { _, _ in }
     ) throws -> Outcome {
         rows.advance(to: clockOffset.shardTime(of: command.time))
-        if !deferred.outcomes.isEmpty { deferred.outcomes.forgetOld(at: stamp) }
-        if deferred.longArrivals?.hasEnded(at: stamp) == true { deferred.longArrivals = nil }
+        if !deferred.outcomes.isEmpty { deferred.outcomes.evictExpired(at: stamp) }
+        if deferred.longCommandRateLimiter?.hasEnded(at: stamp) == true { deferred.longCommandRateLimiter = nil }
         // Handle the commands that have no session first. They come from the leader, or from a backup.
         switch command.mutation {
         case .step(let workMax, let unlocksFlushes):
@@ -61,20 +61,20 @@ package struct StateMachine: Hashable, Sendable {
             try runDeferredCommands(workMax: workMax, continuesOne: true, slot: slot, stamp: stamp, on: &rows, report: report)
             return .done
         case .removeExpired(let keys, let skipsUsed): return try removeExpired(keys, skipsUsed: skipsUsed, command, slot: slot, on: &rows)
-        case .transfer(.claim), .transfer(.establish): return try interpreter.perform(command, slot: slot, on: &rows)
+        case .transfer(.claim), .transfer(.restoreRanges): return try interpreter.perform(command, slot: slot, on: &rows)
         case .twoPhase(let step):
-            return try participate(Participant(step: step, command: command, slot: slot), stamp: stamp, on: &rows, report: report)
+            return try applyTwoPhaseStep(Participant(step: step, command: command, slot: slot), stamp: stamp, on: &rows, report: report)
         case .cancel(let ids) where command.session == .none:
             try refuse(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
             return .done
         default: break
         }
         switch sessions.admit(command, stamp: stamp) {
-        case .settled(let outcome):
+        case .knownOutcome(let outcome):
             if command.mutation.isFromClient { try report(.refused(.all, slot: slot), &rows) }
             return outcome
-        case .fresh(let index):
-            interpreter.noteArrival(of: command.mutation)
+        case .needsApplying(let index):
+            interpreter.cancelMergesIfFlush(of: command.mutation)
             if case .transfer(let transfer) = command.mutation { try refuseLockRequests(for: transfer, stamp: stamp, &rows, report) }
             if case .cancel(let ids) = command.mutation {
                 try refuse(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
@@ -83,7 +83,7 @@ package struct StateMachine: Hashable, Sendable {
                 if case .shared(let shared) = command.mutation {
                     try startCommand(shared, of: command, slot: slot, on: &rows, report: report)
                 } else {
-                    try holdBack(command, slot: slot, at: rows.time)
+                    try deferIfBlocked(command, slot: slot, at: rows.time)
                         ?? startCommand(command, slot: slot, stamp: stamp, on: &rows, report: report)
                 }
             sessions.keep(outcome, of: command, at: index)
@@ -93,18 +93,18 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     /// Defers or refuses the command if deferred commands block it, and returns that outcome. Returns nil if it can run now.
-    private mutating func holdBack(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
+    private mutating func deferIfBlocked(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
         if case .transfer(let transfer) = command.mutation { return blocker(to: transfer).map(Outcome.failed) }
         if case .resetClock = command.mutation { return deferClockReset(command, slot: slot, at: time) }
         guard !deferred.isIdle else { return nil }
         let readWriteSet = ReadWriteSet(.mutation(command.mutation))
         let followsWaiter = deferred.isPredecessorBlocked(of: command)
-        guard followsWaiter || deferred.overlap(readWriteSet) && interpreter.serves(command.mutation, rules: command.rules) else {
+        guard followsWaiter || deferred.overlaps(readWriteSet) && interpreter.serves(command.mutation, rules: command.rules) else {
             return nil
         }
         // A script can't be deferred: if its conditions fail, the commands behind it must fail too, and that can't be decided later.
         if case .transaction(let transaction) = command.mutation, transaction.preconditions != nil { return .failed(.outOfOrder) }
-        guard followsWaiter || !deferred.parts.stall(readWriteSet) else { return .failed(.undecided) }
+        guard followsWaiter || !deferred.parts.hasStalledLock(readWriteSet) else { return .failed(.undecided) }
         guard !deferred.isFull else { return .failed(.outOfOrder) }
         deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), readWriteSet: readWriteSet))
         return .failed(.deferred)
@@ -150,7 +150,7 @@ package struct StateMachine: Hashable, Sendable {
         switch command {
         case .handOver, .merge(_, .handOver):
             guard let keys = transfers[command.link]?.keys, deferred.use(keys) else { return nil }
-            return deferred.parts.stall(keys) ? .undecided : .locked
+            return deferred.parts.hasStalledLock(keys) ? .undecided : .locked
         // A running flush would delete the copied rows, and a command that lists keys must not see their count change.
         case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): return deferred.isWholeDatabaseInUse ? .locked : nil
         // A copy would mix expiry times from before and after the reset.
@@ -166,11 +166,11 @@ package struct StateMachine: Hashable, Sendable {
             if rows.isTraced { try report(.willWrite(command.mutation, slot: slot, position: nil), &rows) }
             return try interpreter.perform(command, slot: slot, on: &rows)
         }
-        let workLeft = deferred.longArrivals?.workLimit(of: command, usual: Int(workMax)) ?? Int(workMax)
-        var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
+        let workLeft = deferred.longCommandRateLimiter?.workLimit(of: command, usual: Int(workMax)) ?? Int(workMax)
+        var run = CommandStepper(command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
         let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
         switch outcome {
-        case nil, .failed(.deferred)?, .failed(.takesLong)?: if command.rules >= .seventh { deferred.countLongArrival(at: stamp) }
+        case nil, .failed(.deferred)?, .failed(.takesLong)?: if command.rules >= .seventh { deferred.recordLongCommand(at: stamp) }
         default: break
         }
         if outcome == nil { deferred.add(DeferredCommand(command, slot: slot, run.progress)) }
@@ -190,7 +190,7 @@ package struct StateMachine: Hashable, Sendable {
         let blockers = deferred.isIdle ? [:] : deferred.blockers(to: shared.keys, isOrdered: command.isOrdered)
         guard blockers.isEmpty || !deferred.isFull else { return .failed(.outOfOrder) }
         let workLeft = deferred.isFull ? Int.max : Int(command.workMax ?? .max)
-        var run = SharedRun(shared, of: command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
+        var run = SharedWritesStepper(shared, of: command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
         if try run.proceed(despite: blockers, &interpreter, on: &rows, report: report) { return .transaction(run.progress.outcomes) }
         let rest = DeferredCommand(command, slot: slot, run.progress)
         if deferred.isReady(rest) { deferred.add(ready: rest) } else { deferred.add(rest) }
@@ -217,33 +217,33 @@ package struct StateMachine: Hashable, Sendable {
         return .failed(.deferred)
     }
 
-    private mutating func participate<Base: Rows>(
+    private mutating func applyTwoPhaseStep<Base: Rows>(
         _ participant: Participant, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         let command = participant.command
         // The decisions that finish a backup have no session.
         let admission = command.session == .none ? nil : sessions.admit(command, stamp: stamp)
-        if case .settled(let outcome)? = admission {
+        if case .knownOutcome(let outcome)? = admission {
             try report(.refused(.all, slot: participant.slot), &rows)
             return outcome
         }
-        interpreter.noteArrival(of: command.mutation)
+        interpreter.cancelMergesIfFlush(of: command.mutation)
         let hadPart = participant.step.id.map { deferred.parts[$0] != nil } ?? false
         let outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
-        if case .fresh(let index)? = admission { sessions.keep(outcome, of: command, at: index) }
+        if case .needsApplying(let index)? = admission { sessions.keep(outcome, of: command, at: index) }
         if let refusal = RefusedCommands(of: command.mutation, outcome) { try report(.refused(refusal, slot: participant.slot), &rows) }
         // Start the waiting commands now. A separate step would cost them another commit.
         if hadPart {
-            deferred.unlocked(at: rows.time)
+            deferred.locksWereReleased(at: rows.time)
             try runDeferredCommands(
                 workMax: command.workMax ?? .max, continuesOne: false, slot: participant.slot, stamp: stamp, on: &rows, report: report)
         }
-        try reportParts(&rows, report)
+        try reportChangedParts(&rows, report)
         return outcome
     }
 
-    private mutating func reportParts<Base: Rows>(_ rows: inout Base, _ report: (ApplyEvent, inout Base) throws -> Void) throws {
-        for id in deferred.takeTouchedParts() { try report(.part(id, deferred.parts[id]?.open), &rows) }
+    private mutating func reportChangedParts<Base: Rows>(_ rows: inout Base, _ report: (ApplyEvent, inout Base) throws -> Void) throws {
+        for id in deferred.takeChangedPartIDs() { try report(.part(id, deferred.parts[id]?.open), &rows) }
     }
 
     private mutating func runDeferredCommands<Base: Rows>(
@@ -251,7 +251,7 @@ package struct StateMachine: Hashable, Sendable {
         report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         let workMax = max(Int(workMax), 1)
-        var kept = [DeferredOutcomes.Kept]()
+        var kept = [DeferredOutcomes.StoredOutcome]()
         var workLeft = 0
         var interpreter = interpreter
         func finish(_ next: DeferredCommand, with outcome: Outcome) throws -> Bool {
@@ -263,17 +263,18 @@ package struct StateMachine: Hashable, Sendable {
         let offset = clockOffset
         var finishedReset: UInt64?
         func reset(_ next: inout DeferredCommand, by milliseconds: UInt64) throws -> Bool {
-            // The first step only takes the lock, so a reset never finishes in `beginWaiting`, among commands that use the old time.
-            guard exchange(&next.progress.lastStep, with: slot) != 0 else { return false }
+            // The first step only takes the lock, so a reset never finishes in `startWaitingCommands`, among commands that use the old time.
+            guard exchange(&next.progress.lastStepSlot, with: slot) != 0 else { return false }
             next.progress.write.workLeft = workMax
             let isDone = try TimeShift(milliseconds: milliseconds).proceed(&next.progress.write, on: &rows)
             try report(.wrote(next.command.mutation, slot: next.slot, isLast: isDone), &rows)
             if isDone { finishedReset = milliseconds }
             return try isDone && finish(next, with: .integer(Int64(clamping: milliseconds)))
         }
-        func turn(_ next: inout DeferredCommand) throws -> Bool {
+        func runStep(_ next: inout DeferredCommand) throws -> Bool {
             if let milliseconds = ClockReset.milliseconds(of: next.command, after: offset) { return try reset(&next, by: milliseconds) }
-            var run = CommandRun(next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), workLeft: workMax)
+            var run = CommandStepper(
+                next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), workLeft: workMax)
             let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
             // An unfinished command uses up the step's budget: one long command per step is enough.
             next.progress = run.progress
@@ -281,7 +282,7 @@ package struct StateMachine: Hashable, Sendable {
             guard let outcome else { return false }
             return try outcome == .failed(.deferred) || finish(next, with: outcome)
         }
-        if continuesOne { try deferred.continueOne(turn) }
+        if continuesOne { try deferred.stepOldestRunning(runStep) }
         rows.hide(deferred.flushedRows)
         if let finishedReset {
             rows.setTime(to: rows.time - min(finishedReset, rows.time))
@@ -289,24 +290,24 @@ package struct StateMachine: Hashable, Sendable {
             interpreter.wasClockReset = true
         }
         workLeft = Self.waitingWorkFactor * workMax
-        try deferred.beginWaiting { next, parts, blockers in
+        try deferred.startWaitingCommands { next, parts, blockers in
             guard workLeft > 0 else { return nil }
             if let shared = next.sharedWrites {
-                var run = SharedRun(shared, of: next.command, slot: next.slot, next.progress, workLeft: workMax)
+                var run = SharedWritesStepper(shared, of: next.command, slot: next.slot, next.progress, workLeft: workMax)
                 let isDone = try run.proceed(despite: blockers, &interpreter, on: &rows, report: report)
-                next.narrow(to: run.progress)
+                next.updateSharedProgress(to: run.progress)
                 workLeft -= workMax - run.workLeft
                 return try isDone && finish(next, with: .transaction(run.progress.outcomes))
             }
-            if parts.stall(next.readWriteSet) { return try finish(next, with: .failed(.undecided)) }
-            guard case .twoPhase(let step) = next.command.mutation else { return try turn(&next) }
+            if parts.hasStalledLock(next.readWriteSet) { return try finish(next, with: .failed(.undecided)) }
+            guard case .twoPhase(let step) = next.command.mutation else { return try runStep(&next) }
             workLeft -= Work.lookUp + Work.write + step.byteCount / Self.prepareBytesPerWorkUnit
             let participant = Participant(step: step, command: next.command, slot: slot)
             return try finish(next, with: try participant.acquire(next.readWriteSet, in: &parts, interpreter, rows).outcome)
         }
         deferred.outcomes.add(kept)
         self.interpreter = interpreter
-        try reportParts(&rows, report)
+        try reportChangedParts(&rows, report)
     }
 
     // MARK: Outside of the log's order
@@ -322,15 +323,16 @@ package struct StateMachine: Hashable, Sendable {
     {
         guard interpreter.serves(command.mutation, rules: command.rules) else { return .failed(.keysElsewhere) }
         var interpreter = interpreter
-        interpreter.followRules(of: command)
+        interpreter.adoptRules(of: command)
         return try interpreter.stage(transaction, slot: 0, over: StagedRows(over: rows), limit: limit).0
     }
 
     /// Dry-runs the first part of a write, so that `rows` learn which elements it needs. Skips a write whose keys are locked or served
     /// elsewhere, since their rows may be half changed.
-    package func rehearse(_ write: AnyWrite, over rows: any ReadableRows, workMax: Int) {
+    package func dryRun(_ write: AnyWrite, over rows: any ReadableRows, workMax: Int) {
         guard
-            areAllKeysFree || interpreter.serves(.write(write), rules: .newest) && !deferred.overlap(ReadWriteSet(.mutation(.write(write))))
+            areAllKeysFree
+                || interpreter.serves(.write(write), rules: .newest) && !deferred.overlaps(ReadWriteSet(.mutation(.write(write))))
         else { return }
         var staged = StagedRows(over: rows, limit: WorkLimit(workMax))
         _ = try? interpreter.perform(write, slot: 0, on: &staged)
@@ -348,7 +350,7 @@ package struct StateMachine: Hashable, Sendable {
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
         switch query {
         case .deferredOutcomes(let ids): .values(deferred.outcomes(of: ids))
-        case .part(let read) where deferred.lock(read): .failed(deferred.parts.stall(read.readWriteSet) ? .undecided : .conflict)
+        case .part(let read) where deferred.lock(read): .failed(deferred.parts.hasStalledLock(read.readWriteSet) ? .undecided : .conflict)
         case .part(let read): try read.answer(from: rows, at: time, interpreter)
         case .script(let read): try read.run(rows, self, time).outcome
         default: try interpreter.answer(query, from: rows, at: time)

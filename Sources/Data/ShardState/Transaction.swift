@@ -114,7 +114,7 @@ package struct ExpectedRow: Hashable, Sendable {
 
     /// From feature level 4 on, a value of at least this length is represented by `StringValue.digest`. SHA-1 would reread all of it after
     /// each change.
-    private static let digestedBytesMin: Int = 4096
+    private static let digestThresholdBytes: Int = 4096
     private static let digestTag: UInt8 = 255
 
     /// Encodes `content` in the form that the group's feature level `level` allows.
@@ -124,7 +124,7 @@ package struct ExpectedRow: Hashable, Sendable {
         self.expiresAt = expiresAt
     }
 
-    private var formLevel: UInt16 { content?.last == Self.digestTag ? 4 : 2 }
+    private var encodingFeatureLevel: UInt16 { content?.last == Self.digestTag ? 4 : 2 }
 
     /// Encodes content for comparison: a short string as it is, a long one as its hash and length, and a collection as its row, which
     /// includes a hash of the elements. The last byte says which form it is.
@@ -134,7 +134,7 @@ package struct ExpectedRow: Hashable, Sendable {
             if collection.id >= firstProvisionalID { collection.id = 0 }
             return collection.summary.bytes(followedBy: 1 + collection.kind.rawValue)
         case .string(let value) where value.count <= 64: return value.bytes.appending(0)
-        case .string(let value) where level >= 4 && value.count >= digestedBytesMin:
+        case .string(let value) where level >= 4 && value.count >= digestThresholdBytes:
             return [value.digest.littleEndian, UInt64(value.count).littleEndian].withUnsafeBytes { Bytes($0) } + [digestTag]
         case .string(let value): return SHA1.hash(value.bytes) + withUnsafeBytes(of: UInt64(value.count).littleEndian) { Array($0) } + [1]
         }
@@ -156,7 +156,7 @@ package struct ExpectedRow: Hashable, Sendable {
             collection.id = 0
             found = .collection(collection)
         }
-        return Self.bytes(of: found, atLevel: formLevel).isSame(as: content)
+        return Self.bytes(of: found, atLevel: encodingFeatureLevel).isSame(as: content)
     }
 }
 
@@ -165,10 +165,10 @@ package struct ExpectedRow: Hashable, Sendable {
 /// form, or the kind u8, the first key and the rest of a mutation.
 ///
 /// The `positions` of a batch are encoded as one more command, which the ledger's views skip as a query: 0 u8, then counted bytes with
-/// `positionsMark` and one u32 for each position.
+/// `positionsPrefix` and one u32 for each position.
 extension Transaction {
     /// The prefix of the encoded positions. No encoded query begins with these bytes.
-    private static let positionsMark: [UInt8] = [0, 0]
+    private static let positionsPrefix: [UInt8] = [0, 0]
 
     var byteCount: Int {
         let commandBytes = commands.reduce(15 + (reply?.count ?? 0) + (isBatch ? 8 + 4 * positions.count : 0)) { $0 + $1.byteCount }
@@ -198,8 +198,8 @@ extension Transaction {
         }
         guard isBatch else { return }
         writer.write(0 as UInt8)
-        writer.writeVarint(UInt64(Self.positionsMark.count + 4 * positions.count))
-        writer.write(raw: Self.positionsMark)
+        writer.writeVarint(UInt64(Self.positionsPrefix.count + 4 * positions.count))
+        writer.write(raw: Self.positionsPrefix)
         for position in positions { writer.write(position) }
     }
 
@@ -221,7 +221,7 @@ extension Transaction {
             let bytes = try reader.readCounted()
             if kind != 0 {
                 commands.append(.mutation(.write(try Mutation.write(kind: kind, firstKey: bytes, restFrom: &reader))))
-            } else if index > 0, index == count - 1, bytes.starts(with: Self.positionsMark) {
+            } else if index > 0, index == count - 1, bytes.starts(with: Self.positionsPrefix) {
                 positions = try Self.positions(in: bytes, count: index)
             } else {
                 // Check before decoding, since deeply nested transactions would overflow the stack.
@@ -237,7 +237,7 @@ extension Transaction {
 
     private static func positions(in bytes: [UInt8], count: Int) throws(CodingError) -> [UInt32] {
         try ByteReader.reading(bytes) { (reader) throws(CodingError) in
-            _ = try reader.read(raw: positionsMark.count)
+            _ = try reader.read(raw: positionsPrefix.count)
             return try (0..<count).map { (_) throws(CodingError) in try reader.read(UInt32.self) }
         }
     }

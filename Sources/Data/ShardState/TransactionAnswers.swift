@@ -3,23 +3,23 @@ package import DecreeCommands
 /// Collects the outcomes of a transaction's commands, and throws once they are too large to deliver.
 package struct TransactionAnswers {
     /// How many commands may fail with `answersTooLarge`. Each of them first reads as much as an answer may hold.
-    private static let oversizedMax: Int = 4
+    private static let oversizedAnswersMax: Int = 4
 
     package private(set) var outcomes: [Outcome] = []
     /// The budget that is left for the next command.
     package private(set) var budget: AnswerBudget
-    private var oversizedLeft: Int
+    private var oversizedAnswersLeft: Int
 
     package init(bytesMax: Int, rules: EntryRules) {
         budget = AnswerBudget(byteCount: bytesMax)
-        oversizedLeft = rules >= .fifth ? Self.oversizedMax : .max
+        oversizedAnswersLeft = rules >= .fifth ? Self.oversizedAnswersMax : .max
     }
 
     package mutating func append(_ outcome: Outcome, isCounted: Bool = true) throws(AnswerTooLarge) {
         outcomes.append(outcome)
         guard isCounted else { return }
         try budget.spend(outcome.byteCount)
-        if case .failed(.answersTooLarge) = outcome { oversizedLeft -= 1 }
-        if oversizedLeft < 0 { throw AnswerTooLarge() }
+        if case .failed(.answersTooLarge) = outcome { oversizedAnswersLeft -= 1 }
+        if oversizedAnswersLeft < 0 { throw AnswerTooLarge() }
     }
 }

@@ -24,7 +24,7 @@ package struct Connection: ~Copyable {
         _ = SQLiteLibrary.initializeOnce
         var pointer: OpaquePointer?
         let code = sqlite3_open_v2(
-            Self.locator(path, query: access == .immutable ? "immutable=1" : query), &pointer, Self.flags(access), vfs)
+            Self.fileURI(path, query: access == .immutable ? "immutable=1" : query), &pointer, Self.flags(access), vfs)
         guard code == SQLITE_OK, let pointer else {
             let error = SQLiteError(code: code, database: pointer)
             sqlite3_close_v2(pointer)
@@ -40,9 +40,9 @@ package struct Connection: ~Copyable {
             try database.check(decree_sqlite3_db_config(pointer, option, value))
         }
         try database.check(sqlite3_busy_timeout(pointer, busyTimeout))
-        database.watchCommits()
+        database.installCommitCounter()
         if let checksums,
-            sqlite3_file_control(pointer, "main", FileLayer.useChecksums, Unmanaged.passUnretained(checksums).toOpaque()) != SQLITE_OK
+            sqlite3_file_control(pointer, "main", FileLayer.setChecksumsOpcode, Unmanaged.passUnretained(checksums).toOpaque()) != SQLITE_OK
         {
             throw StorageError(.other, "\(path): its pages can't be checked with this system's SQLite")
         }
@@ -150,19 +150,22 @@ package struct Connection: ~Copyable {
     }
 
     /// Makes each later read of the file fail unless `admit` returns true for its size. The VFS has to add a `FileLayer`.
-    package borrowing func admitReads(by admit: @escaping (_ byteCount: Int) -> Bool) {
+    package borrowing func restrictReads(by admit: @escaping (_ byteCount: Int) -> Bool) {
         withExtendedLifetime(FileLayer.ReadGate(admit)) {
-            _ = sqlite3_file_control(database.pointer, "main", FileLayer.useReadGate, Unmanaged.passUnretained($0).toOpaque())
+            _ = sqlite3_file_control(database.pointer, "main", FileLayer.setReadGateOpcode, Unmanaged.passUnretained($0).toOpaque())
         }
     }
 
     /// From its next transaction on, only this connection can checkpoint the file. The VFS has to add a `FileLayer`.
-    package borrowing func excludeOtherCheckpoints() { _ = sqlite3_file_control(database.pointer, "main", FileLayer.guardCheckpoints, nil) }
+    package borrowing func excludeOtherCheckpoints() {
+        _ = sqlite3_file_control(database.pointer, "main", FileLayer.guardCheckpointsOpcode, nil)
+    }
 
     /// Makes SQLite rebuild the `-shm` if it differs from what this process wrote. Other programs may use it to read pages that this
     /// process never needs. The connection must be the file's writer, and must not be in a transaction.
     package borrowing func rebuildLogIndexIfDamaged() throws(StorageError) {
-        guard sqlite3_file_control(database.pointer, "main", FileLayer.invalidateDamagedIndex, nil) == SQLiteError.indexMismatch else {
+        guard sqlite3_file_control(database.pointer, "main", FileLayer.invalidateDamagedIndexOpcode, nil) == SQLiteError.indexMismatch
+        else {
             return
         }
         // Any read rebuilds the index. It is busy only if another connection is doing that.
@@ -219,16 +222,16 @@ package struct Connection: ~Copyable {
     }
 
     /// A `file:` URI for the path. It escapes every character that would have a meaning in a URI.
-    private static func locator(_ path: String, query: String?) -> String {
+    private static func fileURI(_ path: String, query: String?) -> String {
         // The empty authority allows a path that begins with two slashes.
-        var locator = path.utf8.first == UInt8(ascii: "/") ? "file://" : "file:"
+        var fileURI = path.utf8.first == UInt8(ascii: "/") ? "file://" : "file:"
         for byte in path.utf8 {
             switch byte {
-            case UInt8(ascii: "%"), UInt8(ascii: "?"), UInt8(ascii: "#"), 0x80...0xFF: locator += "%" + String(byte, radix: 16)
-            default: locator.unicodeScalars.append(Unicode.Scalar(byte))
+            case UInt8(ascii: "%"), UInt8(ascii: "?"), UInt8(ascii: "#"), 0x80...0xFF: fileURI += "%" + String(byte, radix: 16)
+            default: fileURI.unicodeScalars.append(Unicode.Scalar(byte))
             }
         }
-        return query.map { locator + "?" + $0 } ?? locator
+        return query.map { fileURI + "?" + $0 } ?? fileURI
     }
 }
 

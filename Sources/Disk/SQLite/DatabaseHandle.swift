@@ -32,7 +32,7 @@ final class DatabaseHandle {
 
     /// Installs a WAL hook that only counts. SQLite has a single such hook, so this disables automatic checkpoints, and the owner decides
     /// when to checkpoint.
-    func watchCommits() {
+    func installCommitCounter() {
         sqlite3_wal_hook(
             pointer,
             { context, _, _, frames in

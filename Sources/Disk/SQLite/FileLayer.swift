@@ -12,21 +12,21 @@ package final class FileLayer {
     private typealias File = UnsafeMutablePointer<sqlite3_file>
 
     /// The file's `pMethods` points to this struct, so `methods` must come first.
-    private struct Table {
+    private struct MethodTable {
         var methods: sqlite3_io_methods
         let layer: FileLayer
     }
 
     /// The chunk sizes of a paced file, and whether the writer sleeps. A simulation has small files, and no real time to sleep in.
     package struct Pacing: Sendable {
-        fileprivate let syncedBytes: Int
-        fileprivate let truncatedBytes: Int64
-        fileprivate let rests: Bool
+        fileprivate let bytesPerSync: Int
+        fileprivate let bytesPerTruncation: Int64
+        fileprivate let sleepsAfterSync: Bool
 
-        package init(syncedBytes: Int = 256 << 10, truncatedBytes: Int64 = 1 << 20, rests: Bool = true) {
-            self.syncedBytes = syncedBytes
-            self.truncatedBytes = truncatedBytes
-            self.rests = rests
+        package init(bytesPerSync: Int = 256 << 10, bytesPerTruncation: Int64 = 1 << 20, sleepsAfterSync: Bool = true) {
+            self.bytesPerSync = bytesPerSync
+            self.bytesPerTruncation = bytesPerTruncation
+            self.sleepsAfterSync = sleepsAfterSync
         }
     }
 
@@ -38,15 +38,15 @@ package final class FileLayer {
     }
 
     /// The maximum number of steps in one truncation. Beyond that the chunks grow, so that the writer's next batch is not delayed.
-    private static let truncationsMax: Int64 = 64
+    private static let truncationStepsMax: Int64 = 64
     /// The file control whose argument is a `PageChecksums`. SQLite leaves the numbers above 100 to programs.
-    static let useChecksums: Int32 = 0x4463_7253
+    static let setChecksumsOpcode: Int32 = 0x4463_7253
     /// The file control whose argument is a `ReadGate`.
-    static let useReadGate: Int32 = 0x4463_7247
+    static let setReadGateOpcode: Int32 = 0x4463_7247
     /// The file control that adds a `CheckpointGuard`.
-    static let guardCheckpoints: Int32 = 0x4463_7243
+    static let guardCheckpointsOpcode: Int32 = 0x4463_7243
     /// The file control that invalidates the log's index if it is damaged, and then returns `SQLiteError.indexMismatch`.
-    static let invalidateDamagedIndex: Int32 = 0x4463_7249
+    static let invalidateDamagedIndexOpcode: Int32 = 0x4463_7249
 
     private let file: File
     private let base: UnsafePointer<sqlite3_io_methods>
@@ -65,7 +65,7 @@ package final class FileLayer {
     private var readGate: ReadGate?
     private let isWritable: Bool
     private let pacing: Pacing?
-    private var pace: WritePace?
+    private var pace: WritePacer?
     private var unsyncedBytes: Int = 0
     /// A failed truncation's error, which every later sync returns. SQLite ignores errors when it truncates to `journal_size_limit`, and a
     /// sync that succeeds after a failed one would prove nothing.
@@ -77,7 +77,7 @@ package final class FileLayer {
         self.base = base
         self.isLog = isLog
         self.pacing = pacing
-        pace = pacing?.rests == true ? WritePace(at: .now) : nil
+        pace = pacing?.sleepsAfterSync == true ? WritePacer(at: .now) : nil
     }
 
     /// Adds the layer to a file. A VFS calls this for each file that it opens, with the arguments that it got from SQLite.
@@ -90,29 +90,32 @@ package final class FileLayer {
             database.log = layer
             layer.checker = database.checker
             layer.checker?.isLogOpen = true
-            layer.indexChecker = IndexChecker(checksums: database.checksums, readFile: database.reader, readLog: layer.reader)
+            layer.indexChecker = IndexChecker(
+                checksums: database.checksums, readFile: database.uncheckedReader, readLog: layer.uncheckedReader)
             database.indexChecker = layer.indexChecker
         }
-        let table: UnsafeMutablePointer<Table> = .allocate(capacity: 1)
-        table.initialize(to: Table(methods: methods(over: base.pointee), layer: layer))
+        let table: UnsafeMutablePointer<MethodTable> = .allocate(capacity: 1)
+        table.initialize(to: MethodTable(methods: methods(over: base.pointee), layer: layer))
         file.pointee.pMethods = UnsafeRawPointer(table).assumingMemoryBound(to: sqlite3_io_methods.self)
     }
 
     static func isWritable(_ database: UnsafeMutablePointer<sqlite3_file>?) -> Bool { of(database).isWritable }
 
     /// A closure for unchecked reads, valid while the file is open. It does not capture `self`, which retains the checker that holds it.
-    private var reader: IndexChecker.Read { { [file, base] in base.pointee.xRead(file, $0.baseAddress, Int32($0.count), Int64($1)) } }
+    private var uncheckedReader: IndexChecker.Read {
+        { [file, base] in base.pointee.xRead(file, $0.baseAddress, Int32($0.count), Int64($1)) }
+    }
 
     /// Reads from a database's file as it is, without a check.
     static func readUnchecked(_ file: UnsafeMutablePointer<sqlite3_file>, into bytes: UnsafeMutableRawBufferPointer, at offset: Int)
         -> Int32
     {
-        of(file).readThrough(into: bytes, at: offset)
+        of(file).readBaseFile(into: bytes, at: offset)
     }
 
-    private static func table(of file: File?) -> UnsafeMutablePointer<Table> {
+    private static func table(of file: File?) -> UnsafeMutablePointer<MethodTable> {
         guard let methods = file?.pointee.pMethods else { preconditionFailure("SQLite calls the methods of open files only") }
-        return UnsafeMutableRawPointer(mutating: methods).assumingMemoryBound(to: Table.self)
+        return UnsafeMutableRawPointer(mutating: methods).assumingMemoryBound(to: MethodTable.self)
     }
 
     private static func of(_ file: File?) -> FileLayer { table(of: file).pointee.layer }
@@ -121,10 +124,10 @@ package final class FileLayer {
         var methods = base
         methods.xWrite = { FileLayer.of($0).write(UnsafeRawBufferPointer(start: $1, count: Int($2)), at: $3) }
         methods.xRead = { FileLayer.of($0).read(into: UnsafeMutableRawBufferPointer(start: $1, count: Int($2)), at: $3) }
-        methods.xSync = { file, flags in FileLayer.of(file).flushed { $0.syncForSQLite(flags) } }
-        methods.xTruncate = { file, size in FileLayer.of(file).flushed { $0.truncate(to: size) } }
-        methods.xFileControl = { FileLayer.of($0).control($1, $2) }
-        methods.xFileSize = { file, size in FileLayer.of(file).flushed { $0.base.pointee.xFileSize(file, size) } }
+        methods.xSync = { file, flags in FileLayer.of(file).afterFlushing { $0.syncForSQLite(flags) } }
+        methods.xTruncate = { file, size in FileLayer.of(file).afterFlushing { $0.truncate(to: size) } }
+        methods.xFileControl = { FileLayer.of($0).handleFileControl($1, $2) }
+        methods.xFileSize = { file, size in FileLayer.of(file).afterFlushing { $0.base.pointee.xFileSize(file, size) } }
         if base.xShmLock != nil { methods.xShmLock = { FileLayer.of($0).lock($1, count: $2, flags: $3) } }
         if base.xShmMap != nil {
             methods.xShmMap = { FileLayer.of($0).map(region: $1, byteCount: $2, extends: $3, $4) }
@@ -144,7 +147,7 @@ package final class FileLayer {
     private func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
         guard isLog else {
             func write() -> Int32 {
-                checker?.writeFile(bytes, at: Int(offset)) { writeThrough(bytes, at: offset) } ?? writeThrough(bytes, at: offset)
+                checker?.writeFile(bytes, at: Int(offset)) { writeBaseFile(bytes, at: offset) } ?? writeBaseFile(bytes, at: offset)
             }
             return indexChecker?.writeFile(at: Int(offset), write) ?? write()
         }
@@ -154,13 +157,13 @@ package final class FileLayer {
     private func writeLog(_ content: FrameAssembler.Content, _ bytes: UnsafeRawBufferPointer, at offset: Int, isDue: Bool) -> Int32 {
         var code = indexChecker?.willWriteLog(content, bytes) ?? SQLITE_OK
         if code == SQLITE_OK { code = checker?.willWriteLog(content, bytes) ?? SQLITE_OK }
-        return code == SQLITE_OK ? frames.write(bytes, at: Int64(offset), isDue: isDue, writeThrough) : code
+        return code == SQLITE_OK ? frames.write(bytes, at: Int64(offset), isDue: isDue, writeBaseFile) : code
     }
 
     private func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) -> Int32 {
         guard readGate?.admits(bytes.count) != false else { return SQLITE_IOERR }
         var code = assembler.flush(to: writeLog)
-        if code == SQLITE_OK { code = frames.willRead(count: Int32(bytes.count), at: offset, writeThrough) }
+        if code == SQLITE_OK { code = frames.willRead(count: Int32(bytes.count), at: offset, writeBaseFile) }
         guard code == SQLITE_OK else { return code }
         func read() -> Int32 { isLog ? readLog(into: bytes, at: Int(offset)) : readFile(into: bytes, at: Int(offset)) }
         return NonblockingReads.current?.perform(read) ?? read()
@@ -168,11 +171,11 @@ package final class FileLayer {
 
     private func readLog(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
         if let code = indexChecker?.willReadLog(at: offset), code != SQLITE_OK { return code }
-        return checker?.readLog(into: bytes, at: offset, readThrough) ?? readThrough(into: bytes, at: offset)
+        return checker?.readLog(into: bytes, at: offset, readBaseFile) ?? readBaseFile(into: bytes, at: offset)
     }
 
     private func readFile(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
-        let code = checker?.readFile(into: bytes, at: offset, readThrough) ?? readThrough(into: bytes, at: offset)
+        let code = checker?.readFile(into: bytes, at: offset, readBaseFile) ?? readBaseFile(into: bytes, at: offset)
         // A wrong index may be the cause of a mismatch, and must be rebuilt before the table is checked.
         guard code == SQLITE_OK || code == SQLiteError.shortRead || code == SQLiteError.pageMismatch,
             let verdict = indexChecker?.didReadFile(UnsafeRawBufferPointer(bytes), at: offset), verdict != SQLITE_OK
@@ -180,13 +183,13 @@ package final class FileLayer {
         return verdict
     }
 
-    private func readThrough(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
+    private func readBaseFile(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
         base.pointee.xRead(file, bytes.baseAddress, Int32(bytes.count), Int64(offset))
     }
 
     private func truncate(to size: Int64) -> Int32 {
         if isLog, size == 0, let code = indexChecker?.willRestartLog(salt: nil), code != SQLITE_OK { return code }
-        var code = pacing.map { truncateChunks(of: $0.truncatedBytes, above: size) } ?? SQLITE_OK
+        var code = pacing.map { truncateChunks(of: $0.bytesPerTruncation, above: size) } ?? SQLITE_OK
         if code == SQLITE_OK { code = base.pointee.xTruncate(file, size) } else { truncationFailure = code }
         if code == SQLITE_OK, !isLog { checker?.recordTruncation(to: Int(size)) }
         return code
@@ -200,12 +203,12 @@ package final class FileLayer {
         if isLog, size == 0 { code = invalidateLog() }
         // A copy-on-write file system may have no free space to rewrite the header. A single truncation needs none.
         if code == SQLITE_FULL { return SQLITE_OK }
-        let step = max(chunkBytes, (end - size) / Self.truncationsMax)
+        let step = max(chunkBytes, (end - size) / Self.truncationStepsMax)
         while code == SQLITE_OK, end - size > step {
             let began = ContinuousClock.now
             end -= step
             code = base.pointee.xTruncate(file, end)
-            if code == SQLITE_OK { code = syncAndRest(since: began) }
+            if code == SQLITE_OK { code = syncAndSleep(since: began) }
         }
         return code
     }
@@ -213,7 +216,7 @@ package final class FileLayer {
     /// Zeroes the log's header, so that the log counts as empty. Otherwise, after a crash, SQLite would replay the first commits of a
     /// half-truncated log over the newer database.
     private func invalidateLog() -> Int32 {
-        let code = [UInt8](repeating: 0, count: LogLayout.headerBytes).withUnsafeBytes { writeThrough($0, at: 0) }
+        let code = [UInt8](repeating: 0, count: LogLayout.headerBytes).withUnsafeBytes { writeBaseFile($0, at: 0) }
         return code == SQLITE_OK ? sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY) : code
     }
 
@@ -222,21 +225,21 @@ package final class FileLayer {
         return checker.syncFile { sync(flags) }
     }
 
-    private func control(_ operation: Int32, _ argument: UnsafeMutableRawPointer?) -> Int32 {
-        if operation == Self.useChecksums, let argument {
+    private func handleFileControl(_ operation: Int32, _ argument: UnsafeMutableRawPointer?) -> Int32 {
+        if operation == Self.setChecksumsOpcode, let argument {
             checksums = Unmanaged<PageChecksums>.fromOpaque(argument).takeUnretainedValue()
             checker = checksums.map(PageChecker.init)
             return SQLITE_OK
         }
-        if operation == Self.useReadGate, let argument {
+        if operation == Self.setReadGateOpcode, let argument {
             readGate = Unmanaged<ReadGate>.fromOpaque(argument).takeUnretainedValue()
             return SQLITE_OK
         }
-        if operation == Self.guardCheckpoints {
+        if operation == Self.guardCheckpointsOpcode {
             checkpointGuard = checkpointGuard ?? CheckpointGuard()
             return SQLITE_OK
         }
-        if operation == Self.invalidateDamagedIndex { return invalidateIndexIfDamaged() }
+        if operation == Self.invalidateDamagedIndexOpcode { return invalidateIndexIfDamaged() }
         if operation == SQLITE_FCNTL_CKPT_START {
             checker?.isCheckpointBeginning = true
             indexChecker?.beginCheckpoint()
@@ -249,9 +252,9 @@ package final class FileLayer {
         return base.pointee.xFileControl(file, operation, argument)
     }
 
-    private func flushed(_ next: (FileLayer) -> Int32) -> Int32 {
+    private func afterFlushing(_ next: (FileLayer) -> Int32) -> Int32 {
         var code = assembler.flush(to: writeLog)
-        if code == SQLITE_OK { code = frames.flush(writeThrough) }
+        if code == SQLITE_OK { code = frames.flush(writeBaseFile) }
         return code == SQLITE_OK ? next(self) : code
     }
 
@@ -263,9 +266,9 @@ package final class FileLayer {
         guard flags & SQLITE_SHM_LOCK != 0 else {
             if first == LogIndex.writeLock { indexChecker?.endWriting() }
             if isReadLock { indexChecker?.endReading() }
-            return lockGuarded(first, count, flags)
+            return lockViaCheckpointGuard(first, count, flags)
         }
-        var code = lockGuarded(first, count, flags)
+        var code = lockViaCheckpointGuard(first, count, flags)
         guard code == SQLITE_OK, let indexChecker else { return code }
         if first == LogIndex.writeLock {
             indexChecker.beginWriting()
@@ -284,19 +287,19 @@ package final class FileLayer {
         log.frames = FrameBuffer()
     }
 
-    private func lockGuarded(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 {
-        checkpointGuard?.perform(first, count: count, flags: flags, lockThrough) ?? lockThrough(first, count, flags)
+    private func lockViaCheckpointGuard(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 {
+        checkpointGuard?.perform(first, count: count, flags: flags, lockBaseFile) ?? lockBaseFile(first, count, flags)
     }
 
-    private func lockThrough(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 { base.pointee.xShmLock(file, first, count, flags) }
+    private func lockBaseFile(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 { base.pointee.xShmLock(file, first, count, flags) }
 
     /// Invalidates a damaged index, unless another program holds the write lock. Rebuilding needs that lock, so no read could begin.
     private func invalidateIndexIfDamaged() -> Int32 {
-        guard let indexChecker, !indexChecker.isWholeIndexRight,
-            lockThrough(LogIndex.writeLock, 1, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) == SQLITE_OK
+        guard let indexChecker, !indexChecker.isIndexConsistent,
+            lockBaseFile(LogIndex.writeLock, 1, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) == SQLITE_OK
         else { return SQLITE_OK }
         indexChecker.invalidateIndex()
-        _ = lockThrough(LogIndex.writeLock, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE)
+        _ = lockBaseFile(LogIndex.writeLock, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE)
         return SQLiteError.indexMismatch
     }
 
@@ -304,7 +307,7 @@ package final class FileLayer {
         // Invalidate a damaged index before the guard goes. Otherwise a `sqlite3` shell that is still open would checkpoint through it.
         if checkpointGuard != nil { _ = invalidateIndexIfDamaged() }
         indexChecker?.willUnmap()
-        checkpointGuard?.releaseAll(lockThrough)
+        checkpointGuard?.releaseAll(lockBaseFile)
         return base.pointee.xShmUnmap(file, deletes)
     }
 
@@ -316,18 +319,20 @@ package final class FileLayer {
         return code
     }
 
-    private func writeThrough(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
+    private func writeBaseFile(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
         let code = base.pointee.xWrite(file, bytes.baseAddress, Int32(bytes.count), offset)
         unsyncedBytes += bytes.count
-        guard code == SQLITE_OK, let pacing, unsyncedBytes >= pacing.syncedBytes else { return code }
-        return syncAndRest(since: .now)
+        guard code == SQLITE_OK, let pacing, unsyncedBytes >= pacing.bytesPerSync else { return code }
+        return syncAndSleep(since: .now)
     }
 
     /// Syncs, and then sleeps in proportion to the time since `began`.
-    private func syncAndRest(since began: ContinuousClock.Instant) -> Int32 {
+    private func syncAndSleep(since began: ContinuousClock.Instant) -> Int32 {
         let code = sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY)
         let now = ContinuousClock.now
-        if code == SQLITE_OK, let rest = pace?.rest(after: now - began, at: now) { usleep(UInt32(rest / .microseconds(1))) }
+        if code == SQLITE_OK, let sleepDuration = pace?.sleepDuration(after: now - began, at: now) {
+            usleep(UInt32(sleepDuration / .microseconds(1)))
+        }
         return code
     }
 

@@ -20,20 +20,20 @@ struct FrameAssembler {
     typealias Receiver = (Content, UnsafeRawBufferPointer, _ offset: Int, _ isDue: Bool) -> Int32
 
     /// The frames that are not forwarded yet. With current SQLite versions there is at most one.
-    private var parts: [PartialFrame] = []
-    private var spare: PartialFrame?
+    private var partialFrames: [PartialFrame] = []
+    private var reusableFrame: PartialFrame?
     /// The index after the last forwarded frame, or nil if that is unknown.
-    private var end: Int?
+    private var nextFrameIndex: Int?
     /// Whether the last forwarded frame is a commit frame. SQLite may then only correct checksums, or append frames.
     private var hasCommitted: Bool = false
 
     /// Whether a commit frame was never forwarded. SQLite would then assume a commit that the file lacks.
-    var hasIncompleteCommit: Bool { parts.contains(where: \.commits) }
+    var hasIncompleteCommit: Bool { partialFrames.contains(where: \.isCommitFrame) }
 
     /// Drops what is left of a transaction that was rolled back. The next one appends to a log with `frameCount` frames.
     mutating func reset(frameCount: Int?) {
-        parts.removeAll(keepingCapacity: true)
-        end = frameCount
+        partialFrames.removeAll(keepingCapacity: true)
+        nextFrameIndex = frameCount
         hasCommitted = false
     }
 
@@ -46,7 +46,7 @@ struct FrameAssembler {
             guard code == SQLITE_OK else { return code }
             let part = part(at: index)
             done += part.add(UnsafeRawBufferPointer(rebasing: bytes[done...]), at: start)
-            code = passOn(part, to: receive)
+            code = forwardIfComplete(part, to: receive)
             guard code == SQLITE_OK else { return code }
         }
         return SQLITE_OK
@@ -55,42 +55,42 @@ struct FrameAssembler {
     /// Forwards all pending bytes. Call it before SQLite reads, measures, truncates or syncs the log.
     mutating func flush(to receive: Receiver) -> Int32 {
         var code = forwardRewrittenPages(except: nil, to: receive)
-        for part in parts {
-            for range in part.ranges where code == SQLITE_OK { code = part.pass(range, as: .fragment, isDue: false, to: receive) }
+        for part in partialFrames {
+            for range in part.writtenRanges where code == SQLITE_OK { code = part.forward(range, as: .fragment, isDue: false, to: receive) }
         }
         return code
     }
 
-    private mutating func passOn(_ part: PartialFrame, to receive: Receiver) -> Int32 {
+    private mutating func forwardIfComplete(_ part: PartialFrame, to receive: Receiver) -> Int32 {
         if part.index == PartialFrame.logHeader {
             guard part.isWhole else { return SQLITE_OK }
             reset(frameCount: 0)
-            return part.pass(part.whole, as: .logHeader, isDue: true, to: receive)
+            return part.forward(part.fullRange, as: .logHeader, isDue: true, to: receive)
         }
-        if hasCommitted, part.index < end ?? 0 { return forwardChecksumCorrection(part, to: receive) }
-        while let next = parts.first(where: { $0.isWhole && $0.index <= end ?? $0.index }) {
+        if hasCommitted, part.index < nextFrameIndex ?? 0 { return forwardChecksumCorrection(part, to: receive) }
+        while let next = partialFrames.first(where: { $0.isWhole && $0.index <= nextFrameIndex ?? $0.index }) {
             // Remove it even if the write fails, since SQLite then treats the frame as unwritten.
             remove(next)
-            let code = next.pass(next.whole, as: .frame(next.index), isDue: next.commits, to: receive)
+            let code = next.forward(next.fullRange, as: .frame(next.index), isDue: next.isCommitFrame, to: receive)
             guard code == SQLITE_OK else { return code }
-            end = next.index + 1
-            hasCommitted = next.commits
+            nextFrameIndex = next.index + 1
+            hasCommitted = next.isCommitFrame
         }
         return SQLITE_OK
     }
 
     /// Forwards a corrected checksum immediately, since SQLite may make no further call before it shows the commit to readers.
     private mutating func forwardChecksumCorrection(_ part: PartialFrame, to receive: Receiver) -> Int32 {
-        guard part.ranges.allSatisfy({ $0.upperBound <= LogLayout.frameHeaderBytes }) else { return SQLiteError.unsupportedCall }
+        guard part.writtenRanges.allSatisfy({ $0.upperBound <= LogLayout.frameHeaderBytes }) else { return SQLiteError.unsupportedCall }
         remove(part)
-        return part.pass(part.ranges[0], as: .fragment, isDue: true, to: receive)
+        return part.forward(part.writtenRanges[0], as: .fragment, isDue: true, to: receive)
     }
 
     /// Forwards rewritten pages of earlier frames. Such a frame may still get a new header, as after a rollback to a savepoint. Only when
     /// SQLite moves on to another frame is it certain that just the page changed.
     private mutating func forwardRewrittenPages(except current: Int?, to receive: Receiver) -> Int32 {
-        while let part = parts.first(where: { $0.index != current && $0.index < end ?? 0 && $0.hasOnlyPage }) {
-            let code = part.pass(PartialFrame.page, as: .page(ofFrame: part.index), isDue: false, to: receive)
+        while let part = partialFrames.first(where: { $0.index != current && $0.index < nextFrameIndex ?? 0 && $0.hasOnlyPage }) {
+            let code = part.forward(PartialFrame.page, as: .page(ofFrame: part.index), isDue: false, to: receive)
             guard code == SQLITE_OK else { return code }
             remove(part)
         }
@@ -98,16 +98,16 @@ struct FrameAssembler {
     }
 
     private mutating func part(at index: Int) -> PartialFrame {
-        if let part = parts.first(where: { $0.index == index }) { return part }
-        let part = spare.take() ?? PartialFrame()
+        if let part = partialFrames.first(where: { $0.index == index }) { return part }
+        let part = reusableFrame.take() ?? PartialFrame()
         part.begin(at: index)
-        parts.append(part)
+        partialFrames.append(part)
         return part
     }
 
     private mutating func remove(_ part: PartialFrame) {
-        parts.removeAll { $0 === part }
-        spare = part
+        partialFrames.removeAll { $0 === part }
+        reusableFrame = part
     }
 }
 
@@ -119,40 +119,41 @@ private final class PartialFrame {
 
     private(set) var index: Int = 0
     /// The parts of `bytes` that are written, in the order of their writes.
-    private(set) var ranges: [Range<Int>] = []
+    private(set) var writtenRanges: [Range<Int>] = []
     private let bytes: UnsafeMutableRawBufferPointer = .allocate(byteCount: LogLayout.frameBytes, alignment: 8)
 
     deinit { bytes.deallocate() }
 
-    var whole: Range<Int> { 0..<(index == Self.logHeader ? LogLayout.headerBytes : LogLayout.frameBytes) }
-    var isWhole: Bool { has(whole) }
-    var hasOnlyPage: Bool { has(Self.page) && ranges.allSatisfy { $0.lowerBound >= Self.page.lowerBound } }
+    var fullRange: Range<Int> { 0..<(index == Self.logHeader ? LogLayout.headerBytes : LogLayout.frameBytes) }
+    var isWhole: Bool { hasBytes(fullRange) }
+    var hasOnlyPage: Bool { hasBytes(Self.page) && writtenRanges.allSatisfy { $0.lowerBound >= Self.page.lowerBound } }
 
-    var commits: Bool {
-        index != Self.logHeader && has(0..<LogLayout.frameHeaderBytes) && LogLayout.FrameHeader(UnsafeRawBufferPointer(bytes)).pageCount > 0
+    var isCommitFrame: Bool {
+        index != Self.logHeader && hasBytes(0..<LogLayout.frameHeaderBytes)
+            && LogLayout.FrameHeader(UnsafeRawBufferPointer(bytes)).pageCount > 0
     }
 
     func begin(at index: Int) {
         self.index = index
-        ranges.removeAll(keepingCapacity: true)
+        writtenRanges.removeAll(keepingCapacity: true)
     }
 
     /// Copies as much of `chunk` as fits into this frame, and returns the number of bytes copied.
     func add(_ chunk: UnsafeRawBufferPointer, at start: Int) -> Int {
-        let range = start..<min(start + chunk.count, whole.upperBound)
+        let range = start..<min(start + chunk.count, fullRange.upperBound)
         UnsafeMutableRawBufferPointer(rebasing: bytes[range]).copyMemory(from: UnsafeRawBufferPointer(rebasing: chunk[..<range.count]))
-        ranges.append(range)
+        writtenRanges.append(range)
         return range.count
     }
 
-    func pass(_ range: Range<Int>, as content: FrameAssembler.Content, isDue: Bool, to receive: FrameAssembler.Receiver) -> Int32 {
+    func forward(_ range: Range<Int>, as content: FrameAssembler.Content, isDue: Bool, to receive: FrameAssembler.Receiver) -> Int32 {
         let start = index == Self.logHeader ? 0 : LogLayout.offset(ofFrame: index)
         return receive(content, UnsafeRawBufferPointer(rebasing: bytes[range]), start + range.lowerBound, isDue)
     }
 
-    private func has(_ wanted: Range<Int>) -> Bool {
+    private func hasBytes(_ wanted: Range<Int>) -> Bool {
         var next = wanted.lowerBound
-        while next < wanted.upperBound, let range = ranges.first(where: { $0.contains(next) }) { next = range.upperBound }
+        while next < wanted.upperBound, let range = writtenRanges.first(where: { $0.contains(next) }) { next = range.upperBound }
         return next >= wanted.upperBound
     }
 }

@@ -14,13 +14,13 @@ package enum LayeredVFS {
         ) -> Int32
 
     /// The underlying VFS, which lives as long as the process.
-    private static var base: UnsafeMutablePointer<sqlite3_vfs>? { sqlite3_vfs_find("unix") }
+    private static var baseVFS: UnsafeMutablePointer<sqlite3_vfs>? { sqlite3_vfs_find("unix") }
 
     private static func register(_ name: String, open: Open) -> String? {
         _ = SQLiteLibrary.initializeOnce
-        guard let base else { return nil }
+        guard let baseVFS else { return nil }
         let table: UnsafeMutablePointer<sqlite3_vfs> = .allocate(capacity: 1)
-        table.initialize(to: base.pointee)
+        table.initialize(to: baseVFS.pointee)
         table.pointee.zName = UnsafePointer(strdup(name))
         table.pointee.xOpen = open
         return sqlite3_vfs_register(table, 0) == SQLITE_OK ? name : nil
@@ -30,9 +30,9 @@ package enum LayeredVFS {
         _ path: UnsafePointer<CChar>?, _ file: UnsafeMutablePointer<sqlite3_file>?, _ flags: Int32,
         _ outFlags: UnsafeMutablePointer<Int32>?, pacing: FileLayer.Pacing?
     ) -> Int32 {
-        guard let base, let file else { return SQLITE_CANTOPEN }
+        guard let baseVFS, let file else { return SQLITE_CANTOPEN }
         if flags & SQLITE_OPEN_MAIN_DB != 0, flags & SQLITE_OPEN_CREATE != 0, let path { createIfMissing(path) }
-        let code = base.pointee.xOpen(base, path, file, flags, outFlags)
+        let code = baseVFS.pointee.xOpen(baseVFS, path, file, flags, outFlags)
         guard code == SQLITE_OK else { return code }
         if flags & SQLITE_OPEN_WAL != 0, let path, FileLayer.isWritable(sqlite3_database_file_object(path)), !syncDirectory(of: path) {
             _ = file.pointee.pMethods.pointee.xClose(file)

@@ -81,13 +81,13 @@ package struct Statement: ~Copyable {
     }
 
     /// Like `run`. Returns the number of changed rows.
-    package borrowing func runCounting() throws(StorageError) -> Int {
+    package borrowing func runReturningChangeCount() throws(StorageError) -> Int {
         try run()
         return Int(sqlite3_changes64(sqlite3_db_handle(pointer)))
     }
 
     /// Like `run`. Returns the rowid of the inserted row.
-    package borrowing func runInserting() throws(StorageError) -> Int64 {
+    package borrowing func runReturningRowID() throws(StorageError) -> Int64 {
         try run()
         return sqlite3_last_insert_rowid(sqlite3_db_handle(pointer))
     }

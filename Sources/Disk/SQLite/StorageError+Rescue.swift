@@ -22,7 +22,7 @@ extension StorageError {
         let fitsBeside = access(node + "/..", W_OK) == 0 && volume(of: node) == volume(of: node + "/..")
         let first = node + (fitsBeside ? ".salvaged" : "/node.salvaged")
         let target = (1...100).lazy.map { $0 == 1 ? first : "\(first)-\($0)" }.first { access($0, F_OK) != 0 } ?? first
-        return "decree restore --salvage --from \(shellWord(node)) --data \(shellWord(target))"
+        return "decree restore --salvage --from \(shellQuoted(node)) --data \(shellQuoted(target))"
     }
 
     private static func volume(of path: String) -> UInt? {
@@ -30,7 +30,7 @@ extension StorageError {
         return stat(path, &status) == 0 ? UInt(status.st_dev) : nil
     }
 
-    private static func shellWord(_ text: String) -> String {
+    private static func shellQuoted(_ text: String) -> String {
         if text.allSatisfy({ $0.isLetter || $0.isNumber || "/._-".contains($0) }) { return text }
         return "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
     }

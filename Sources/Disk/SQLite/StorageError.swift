@@ -37,7 +37,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     package var isAboutContents: Bool { kind == .damaged || kind == .foreign }
 
     /// The advice that ends a message about the ledger at `path`, which may have lost what the replica promised or accepted.
-    package static func mustNotVote(_ path: String) -> String {
+    package static func mustNotVoteAdvice(_ path: String) -> String {
         let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "its directory"
         let replace = "decree replace --endpoint HOST:PORT --node NAME"
         guard !directory.hasSuffix(".map/replica") else {
@@ -55,7 +55,9 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         return error
     }
 
-    package static func ledgerLost(_ path: String, _ problem: String) -> StorageError { .damaged(path, "\(problem); \(mustNotVote(path))") }
+    package static func ledgerLost(_ path: String, _ problem: String) -> StorageError {
+        .damaged(path, "\(problem); \(mustNotVoteAdvice(path))")
+    }
 
     package static func lacksSpace(toRepair path: String, byteCount: UInt64) -> StorageError {
         var error = StorageError(.full, "\(path) is damaged, and its repair needs \((byteCount >> 20) + 1) MiB more free space")
@@ -92,7 +94,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case .busy: self = .locked(path)
         case .full: self.init(.full, "\(path): no room on the disk; make room and start again")
         case .damaged:
-            let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVote(path) : ""
+            let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVoteAdvice(path) : ""
             let hint =
                 error.mayBeFromUserSchemaObject ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
             self.init(.damaged, "\(path) is damaged: \(error)\(hint)\(advice)")

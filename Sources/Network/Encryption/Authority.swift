@@ -8,7 +8,7 @@ import X509
 /// The trusted certificates in `authority.pem`. Each counts as a root, even if another authority issued it.
 package struct Authority: Sendable {
     /// The signature algorithms allowed in a handshake. NIOSSL's default list lacks Ed25519 and P-521.
-    private static let signatures: [NIOSSL.SignatureAlgorithm] = [
+    private static let handshakeSignatures: [NIOSSL.SignatureAlgorithm] = [
         .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256, .rsaPssRsaeSha384,
         .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
     ]
@@ -35,7 +35,7 @@ package struct Authority: Sendable {
 
     package func add(to configuration: inout TLSConfiguration) {
         configuration.trustRoots = .certificates(certificates)
-        configuration.verifySignatureAlgorithms = Self.signatures
+        configuration.verifySignatureAlgorithms = Self.handshakeSignatures
     }
 
     /// Makes the TLS handler for the client side of a connection. NIOSSL checks the server's name.
@@ -59,7 +59,8 @@ package struct Authority: Sendable {
     func names(in shown: [NIOSSLCertificate]) async -> Result<[String], EncryptionProblem> {
         let chain = shown.compactMap(Certificate.init)
         guard let leaf = chain.first, chain.count == shown.count else {
-            return .failure(EncryptionProblem(shown.isEmpty ? "it presents no certificate" : "its certificate \(Certificate.unreadable)"))
+            return .failure(
+                EncryptionProblem(shown.isEmpty ? "it presents no certificate" : "its certificate \(Certificate.unsupportedAlgorithmText)"))
         }
         var verifier = Verifier<AnyPolicy>(rootCertificates: CertificateStore(roots)) {
             AnyPolicy {
@@ -78,7 +79,7 @@ package struct Authority: Sendable {
                 } else {
                     "is refused: an issuer lacks CA:TRUE, or its path length or name constraints forbid it; openssl verify says which"
                 }
-            return .failure(EncryptionProblem(cause(in: chain, otherwise: reason)))
+            return .failure(EncryptionProblem(refusalCause(in: chain, otherwise: reason)))
         }
     }
 
@@ -95,7 +96,7 @@ package struct Authority: Sendable {
     }
 
     /// Finds out why a chain was refused, since the verifier does not say which rule was broken.
-    private func cause(in chain: [Certificate], otherwise: String) -> String {
+    private func refusalCause(in chain: [Certificate], otherwise: String) -> String {
         let own = "the certificate of \(chain[0].nodeNames.first ?? "nobody")"
         for certificate in [chain[0]] + issuers(of: chain) {
             let name = certificate == chain[0] ? own : "the authority \(certificate.subject)"
@@ -134,7 +135,7 @@ private struct TLSExtensionsPolicy: VerifierPolicy {
 }
 
 extension Certificate {
-    static let unreadable: String =
+    static let unsupportedAlgorithmText: String =
         "has a key or a signature that nodes can't use: they know P-256, P-384, P-521, Ed25519 and RSA from 2,048 bits on, and no RSA-PSS"
 
     init?(_ certificate: NIOSSLCertificate) { try? self.init(derEncoded: certificate.toDERBytes()) }

@@ -21,7 +21,9 @@ struct CertificateFiles {
             throw EncryptionProblem("\(authorityPath) has no certificate in PEM form")
         }
         authority = Authority(authorities)
-        guard authority.roots.count == authorities.count else { throw EncryptionProblem("\(authorityPath) \(Certificate.unreadable)") }
+        guard authority.roots.count == authorities.count else {
+            throw EncryptionProblem("\(authorityPath) \(Certificate.unsupportedAlgorithmText)")
+        }
         let bytes = try Self.read(path)
         do { chain = try NIOSSLCertificate.fromPEMBytes(bytes) } catch {
             throw EncryptionProblem("\(path) has no certificate in PEM form")
@@ -31,7 +33,7 @@ struct CertificateFiles {
             throw EncryptionProblem("\(keyPath) has no private key in PEM form, one with a password, or one of Ed448, secp256k1 or RSA-PSS")
         }
         guard let own = chain.first else { throw EncryptionProblem("\(path) has no certificate in PEM form") }
-        guard let certificate = Certificate(own) else { throw EncryptionProblem("\(path) \(Certificate.unreadable)") }
+        guard let certificate = Certificate(own) else { throw EncryptionProblem("\(path) \(Certificate.unsupportedAlgorithmText)") }
         guard certificate.nodeNames.contains(node) else {
             throw EncryptionProblem(
                 "\(path) is the certificate of \(certificate.nodeNames.first ?? "nobody"), and not of \(node): it needs that DNS name")
@@ -69,7 +71,7 @@ struct CertificateFiles {
 
     /// The TLS context for connections to or from other nodes. Both sides present a certificate. The caller verifies it (see `Encryption`).
     func peerContext(isServer: Bool) throws -> NIOSSLContext {
-        var configuration = isServer ? server : TLSConfiguration.makeClientConfiguration()
+        var configuration = isServer ? serverConfiguration : TLSConfiguration.makeClientConfiguration()
         configuration.certificateChain = chain.map { .certificate($0) }
         configuration.privateKey = .privateKey(key)
         authority.add(to: &configuration)
@@ -78,15 +80,15 @@ struct CertificateFiles {
         return try NIOSSLContext(configuration: configuration)
     }
 
-    func clientContext(_ verification: CertificateVerification) throws -> NIOSSLContext {
-        var configuration = server
+    func contextForClients(_ verification: CertificateVerification) throws -> NIOSSLContext {
+        var configuration = serverConfiguration
         configuration.minimumTLSVersion = .tlsv12
         configuration.certificateVerification = verification
         authority.add(to: &configuration)
         return try NIOSSLContext(configuration: configuration)
     }
 
-    private var server: TLSConfiguration {
+    private var serverConfiguration: TLSConfiguration {
         .makeServerConfiguration(certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key))
     }
 }

@@ -10,7 +10,7 @@ package enum SealedDatagram {
     /// How many bytes encryption adds to a frame.
     package static let overhead = headerByteCount + 16
 
-    package static func isOne(_ datagram: ByteBuffer) -> Bool {
+    package static func isSealed(_ datagram: ByteBuffer) -> Bool {
         datagram.getInteger(at: datagram.readerIndex, endianness: .little, as: UInt32.self) == magic
     }
 
@@ -67,7 +67,7 @@ package struct DatagramSealer {
         return DatagramKey(number: number, bytes: key.withUnsafeBytes { Array($0) })
     }
 
-    package mutating func echoed(_ probe: UInt64) {
+    package mutating func recordEcho(_ probe: UInt64) {
         // The echo of this or any later probe confirms the key. Probe numbers may wrap around.
         guard let next, probe &- next.probe < 1 << 32 else { return }
         current = next.key
@@ -115,7 +115,7 @@ package struct DatagramOpener {
 
     package init() {}
 
-    package mutating func take(_ key: DatagramKey) {
+    package mutating func addKey(_ key: DatagramKey) {
         keys = keys.suffix(1) + [Key(number: key.number, key: SymmetricKey(data: key.bytes))]
     }
 

@@ -9,9 +9,9 @@ package final class Encryption: Sendable {
     package let settings: EncryptionSettings
     private let folder: String
     private let node: String
-    private let material: Mutex<Material>
+    private let contexts: Mutex<Contexts>
 
-    private struct Material {
+    private struct Contexts {
         let files: CertificateFiles
         let toPeers: NIOSSLContext
         let fromPeers: NIOSSLContext
@@ -24,8 +24,8 @@ package final class Encryption: Sendable {
             do {
                 toPeers = try files.peerContext(isServer: false)
                 fromPeers = try files.peerContext(isServer: true)
-                fromClients = try files.clientContext(settings.clientsNeedCertificates ? .noHostnameVerification : .none)
-                fromBrowsers = try files.clientContext(.optionalVerification)
+                fromClients = try files.contextForClients(settings.clientsNeedCertificates ? .noHostnameVerification : .none)
+                fromBrowsers = try files.contextForClients(.optionalVerification)
             } catch { throw EncryptionProblem("the node's certificate and its private key do not belong together: replace both files") }
         }
     }
@@ -35,21 +35,21 @@ package final class Encryption: Sendable {
         self.settings = settings
         self.folder = folder
         self.node = node
-        material = Mutex(try Material(CertificateFiles(folder: folder, node: node), settings))
+        contexts = Mutex(try Contexts(CertificateFiles(folder: folder, node: node), settings))
     }
 
     package var paths: [String] { CertificatePaths(folder: folder, node: node).all }
 
-    package var expiry: CertificateExpiry { material.withLock { $0.files.expiry } }
+    package var expiry: CertificateExpiry { contexts.withLock { $0.files.expiry } }
 
     /// Why peers that trust the same authority would refuse this node's certificate. Nil if they would accept it.
-    package func refusal() async -> EncryptionProblem? { await material.withLock { $0.files }.refusal() }
+    package func refusal() async -> EncryptionProblem? { await contexts.withLock { $0.files }.refusal() }
 
-    package func refusalByClients(at host: String) -> String? { material.withLock { $0.files }.refusalByClients(at: host) }
+    package func refusalByClients(at host: String) -> String? { contexts.withLock { $0.files }.refusalByClients(at: host) }
 
     package func reloadFiles() throws(EncryptionProblem) {
-        let new = try Material(CertificateFiles(folder: folder, node: node), settings)
-        material.withLock { $0 = new }
+        let new = try Contexts(CertificateFiles(folder: folder, node: node), settings)
+        contexts.withLock { $0 = new }
     }
 
     // MARK: - Connections
@@ -57,7 +57,7 @@ package final class Encryption: Sendable {
     /// Encrypts a connection that this node dials. It fails unless the certificate is that of `peer`. `shown` is called on the event loop
     /// once the other side has presented a certificate, with the reason if it is refused.
     package func handler(dialling peer: String, shown: @escaping @Sendable (_ refusal: String?) -> Void) throws -> any ChannelHandler {
-        let (context, authority) = material.withLock { ($0.toPeers, $0.files.authority) }
+        let (context, authority) = contexts.withLock { ($0.toPeers, $0.files.authority) }
         return try NIOSSLClientHandler(context: context, serverHostname: nil) { chain, promise in
             authority.verify(chain, promise) { result in
                 let refusal: String? =
@@ -76,7 +76,7 @@ package final class Encryption: Sendable {
     package func handler(
         forPeer certified: @escaping @Sendable ([String]) -> Void, refused: @escaping @Sendable (String) -> Void
     ) -> any ChannelHandler {
-        let (context, authority) = material.withLock { ($0.fromPeers, $0.files.authority) }
+        let (context, authority) = contexts.withLock { ($0.fromPeers, $0.files.authority) }
         return NIOSSLServerHandler(context: context) { chain, promise in
             authority.verify(chain, promise) { result in
                 switch result {
@@ -92,14 +92,14 @@ package final class Encryption: Sendable {
     }
 
     package func handlerForClient() -> any ChannelHandler {
-        let (context, authority): (NIOSSLContext, Authority) = material.withLock { ($0.fromClients, $0.files.authority) }
+        let (context, authority): (NIOSSLContext, Authority) = contexts.withLock { ($0.fromClients, $0.files.authority) }
         guard settings.clientsNeedCertificates, authority.needsCustomVerification else { return NIOSSLServerHandler(context: context) }
         return NIOSSLServerHandler(context: context) { chain, promise in authority.verify(chain, promise) { (try? $0.get()) != nil } }
     }
 
     /// Encrypts a connection to the HTTP port. If the client presents a certificate from the authority, `certified` gets its names.
     package func handler(forBrowser certified: @escaping @Sendable ([String]) -> Void) -> any ChannelHandler {
-        let (context, authority): (NIOSSLContext, Authority) = material.withLock { ($0.fromBrowsers, $0.files.authority) }
+        let (context, authority): (NIOSSLContext, Authority) = contexts.withLock { ($0.fromBrowsers, $0.files.authority) }
         return NIOSSLServerHandler(context: context) { chain, promise in
             authority.verify(chain, promise) { result in
                 if case .success(let names) = result { certified(names) }

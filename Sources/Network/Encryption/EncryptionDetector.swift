@@ -6,18 +6,18 @@ package final class EncryptionDetector: ChannelInboundHandler, RemovableChannelH
     package typealias OutboundOut = ByteBuffer
 
     /// The first byte of a TLS handshake record. No client request and no node's frame begins with it.
-    private static let handshake: UInt8 = 22
+    private static let handshakeRecordType: UInt8 = 22
 
-    private let acceptsPlain: Bool
+    private let acceptsPlaintext: Bool
     private let makeHandler: () -> any ChannelHandler
-    private let refusedPlain: (any Channel) -> Void
+    private let rejectPlain: (any Channel) -> Void
     private var isDecided = false
 
-    /// `refusedPlain` is called if TLS is required and the other side does not use it. It must close the connection.
-    package init(acceptsPlain: Bool, makeHandler: @escaping () -> any ChannelHandler, refusedPlain: @escaping (any Channel) -> Void) {
-        self.acceptsPlain = acceptsPlain
+    /// `rejectPlain` is called if TLS is required and the other side does not use it. It must close the connection.
+    package init(acceptsPlaintext: Bool, makeHandler: @escaping () -> any ChannelHandler, rejectPlain: @escaping (any Channel) -> Void) {
+        self.acceptsPlaintext = acceptsPlaintext
         self.makeHandler = makeHandler
-        self.refusedPlain = refusedPlain
+        self.rejectPlain = rejectPlain
     }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -25,12 +25,12 @@ package final class EncryptionDetector: ChannelInboundHandler, RemovableChannelH
         let bytes = unwrapInboundIn(data)
         guard let first = bytes.readableBytesView.first else { return }
         isDecided = true
-        if first == Self.handshake {
+        if first == Self.handshakeRecordType {
             do { try context.pipeline.syncOperations.addHandler(makeHandler(), position: .after(self)) } catch {
                 return context.close(promise: nil)
             }
-        } else if !acceptsPlain {
-            return refusedPlain(context.channel)
+        } else if !acceptsPlaintext {
+            return rejectPlain(context.channel)
         }
         context.fireChannelRead(data)
         context.pipeline.syncOperations.removeHandler(self, promise: nil)

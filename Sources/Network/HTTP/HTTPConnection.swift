@@ -8,35 +8,35 @@ final class HTTPConnection: ChannelInboundHandler {
 
     private let state: HTTPServer.State
     private let respond: HTTPServer.Respond
-    private let bound: RequestSizeLimiter
+    private let sizeLimiter: RequestSizeLimiter
     /// Nil if the client needs no login.
     private var access: HTTPAccess?
     private var request: HTTPRequestHead?
-    /// Complete requests that are not answered yet, oldest first. `bound` limits their total size.
-    private var waiting: [HTTPRequestHead] = []
+    /// Complete requests that are not answered yet, oldest first. `sizeLimiter` limits their total size.
+    private var queuedRequests: [HTTPRequestHead] = []
     private var isAnswering = false
     /// Whether the final response, which says why the connection closes, has been sent.
-    private var isEnding = false
+    private var isClosing = false
     private var deadline: Scheduled<Void>?
 
     static func add(to channel: any Channel, _ state: HTTPServer.State, _ access: HTTPAccess?, respond: @escaping HTTPServer.Respond) throws
     {
-        let bound = RequestSizeLimiter(bytesMax: state.limits.requestBytesMax)
-        let connection = HTTPConnection(state, bound, respond)
+        let sizeLimiter = RequestSizeLimiter(bytesMax: state.limits.requestBytesMax)
+        let connection = HTTPConnection(state, sizeLimiter, respond)
         connection.access = access
         if let encrypt = access?.encrypt {
             let shared = NIOLoopBound<HTTPConnection>(connection, eventLoop: channel.eventLoop)
             try channel.pipeline.syncOperations.addHandler(encrypt { shared.value.access = nil })
         }
         try channel.pipeline.syncOperations.addHandlers([
-            HTTPResponseEncoder(), bound, ByteToMessageHandler(HTTPRequestDecoder()), connection,
+            HTTPResponseEncoder(), sizeLimiter, ByteToMessageHandler(HTTPRequestDecoder()), connection,
         ])
     }
 
-    private init(_ state: HTTPServer.State, _ bound: RequestSizeLimiter, _ respond: @escaping HTTPServer.Respond) {
+    private init(_ state: HTTPServer.State, _ sizeLimiter: RequestSizeLimiter, _ respond: @escaping HTTPServer.Respond) {
         self.state = state
         self.respond = respond
-        self.bound = bound
+        self.sizeLimiter = sizeLimiter
     }
 
     func channelActive(context: ChannelHandlerContext) {
@@ -44,13 +44,13 @@ final class HTTPConnection: ChannelInboundHandler {
             return end(context, with: .line("\(state.limits.connectionsMax) connections are open already: close one", status: 503))
         }
         state.connections[ObjectIdentifier(context.channel)] = context.channel
-        close(context, after: state.limits.idleTime)
-        bound.began = { [self] in close(context, after: state.limits.requestTime) }
+        close(context, after: state.limits.idleTimeout)
+        sizeLimiter.onRequestStart = { [self] in close(context, after: state.limits.requestTimeout) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         deadline?.cancel()
-        bound.began = {}
+        sizeLimiter.onRequestStart = {}
         state.connections[ObjectIdentifier(context.channel)] = nil
     }
 
@@ -61,7 +61,7 @@ final class HTTPConnection: ChannelInboundHandler {
         case .body: break
         case .end:
             guard let request = request.take() else { return }
-            waiting.append(request)
+            queuedRequests.append(request)
             answerNext(context)
         }
     }
@@ -76,9 +76,9 @@ final class HTTPConnection: ChannelInboundHandler {
     }
 
     private func answerNext(_ context: ChannelHandlerContext) {
-        guard !isAnswering, !isEnding, !waiting.isEmpty else { return }
+        guard !isAnswering, !isClosing, !queuedRequests.isEmpty else { return }
         isAnswering = true
-        let request = waiting.removeFirst()
+        let request = queuedRequests.removeFirst()
         guard request.method == .GET || request.method == .HEAD else {
             let line = HTTPAnswer.line("only GET and HEAD are answered here", status: 405, fields: [.init("Allow", "GET, HEAD")])
             return end(context, with: line)
@@ -89,7 +89,7 @@ final class HTTPConnection: ChannelInboundHandler {
         }
         let context = NIOLoopBound(context, eventLoop: context.eventLoop)
         respond(String(path)).hop(to: context.value.eventLoop).assumeIsolated().whenComplete { [self] result in
-            guard context.value.channel.isActive, !isEnding else { return }
+            guard context.value.channel.isActive, !isClosing else { return }
             let answer = (try? result.get()) ?? .line("internal error: the node's log may say why", status: 500)
             write(answer, context.value, hasBody: request.method == .GET, isLast: !request.isKeepAlive)
         }
@@ -97,9 +97,9 @@ final class HTTPConnection: ChannelInboundHandler {
 
     /// Sends the connection's last answer.
     private func end(_ context: ChannelHandlerContext, with answer: HTTPAnswer) {
-        guard !isEnding else { return }
-        isEnding = true
-        close(context, after: state.limits.requestTime)
+        guard !isClosing else { return }
+        isClosing = true
+        close(context, after: state.limits.requestTimeout)
         write(answer, context, hasBody: true, isLast: true)
     }
 
@@ -117,9 +117,9 @@ final class HTTPConnection: ChannelInboundHandler {
         context.value.writeAndFlush(wrapOutboundOut(.end(nil))).assumeIsolated().whenComplete { [self] _ in
             guard !isLast else { return context.value.close(promise: nil) }
             isAnswering = false
-            if waiting.isEmpty {
-                close(context.value, after: state.limits.idleTime)
-                bound.reset()
+            if queuedRequests.isEmpty {
+                close(context.value, after: state.limits.idleTimeout)
+                sizeLimiter.reset()
             } else {
                 answerNext(context.value)
             }
@@ -144,7 +144,7 @@ final class RequestSizeLimiter: ChannelInboundHandler {
     private let bytesMax: Int
     private var byteCount = 0
     /// Called with the first bytes of a request.
-    var began: () -> Void = {}
+    var onRequestStart: () -> Void = {}
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
@@ -153,7 +153,7 @@ final class RequestSizeLimiter: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let isExceeded = byteCount > bytesMax
-        if byteCount == 0 { began() }
+        if byteCount == 0 { onRequestStart() }
         byteCount += unwrapInboundIn(data).readableBytes
         if byteCount <= bytesMax {
             context.fireChannelRead(data)

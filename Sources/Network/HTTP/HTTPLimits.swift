@@ -7,9 +7,9 @@ package struct HTTPLimits: Hashable, Sendable {
     /// The largest request in bytes, including its header. A longer one ends the connection.
     package var requestBytesMax = 16 << 10
     /// A connection is closed if it sends no request for this long. Prometheus scrapes at least once a minute.
-    package var idleTime = TimeAmount.seconds(120)
+    package var idleTimeout = TimeAmount.seconds(120)
     /// The time limit from a request's first byte until the client has received the answer.
-    package var requestTime = TimeAmount.seconds(20)
+    package var requestTimeout = TimeAmount.seconds(20)
 
     package init() {}
 }

@@ -14,7 +14,7 @@ package final class HTTPServer: Sendable {
     /// The server's open sockets and its limits. Confined to the event loop.
     final class State {
         let limits: HTTPLimits
-        var listening: [any Channel] = []
+        var listeners: [any Channel] = []
         var connections: [ObjectIdentifier: any Channel] = [:]
 
         init(limits: HTTPLimits) { self.limits = limits }
@@ -46,7 +46,7 @@ package final class HTTPServer: Sendable {
             return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
                 .flatMapErrorThrowing { throw HTTPPortError(address: address, cause: $0) }
                 .map { channels in
-                    state.value.listening = channels
+                    state.value.listeners = channels
                     return channels.first?.localAddress?.port ?? address.port
                 }
         }
@@ -57,7 +57,7 @@ package final class HTTPServer: Sendable {
         let state = state
         let eventLoop = eventLoop
         try? await eventLoop.flatSubmit {
-            let channels = state.value.listening + state.value.connections.values
+            let channels = state.value.listeners + state.value.connections.values
             return EventLoopFuture.andAllComplete(channels.map { $0.close() }, on: eventLoop)
         }.get()
         try? await group.shutdownGracefully()

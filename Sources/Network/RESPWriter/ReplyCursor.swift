@@ -6,22 +6,22 @@ struct ReplyCursor {
     /// CR and LF, as a little-endian number.
     private static let lineEnd: UInt16 = 0x0A0D
 
-    private let free: UnsafeMutableRawBufferPointer
+    private let buffer: UnsafeMutableRawBufferPointer
     private(set) var count: Int = 0
 
-    init(_ free: UnsafeMutableRawBufferPointer) { self.free = free }
+    init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
 
     /// The bytes to reserve for a bulk string. The bound is tight for short strings, so that a reply with many of them wastes little space.
     static func bulkBytesMax(_ count: Int) -> Int { count + (count < 100 ? 7 : numberBytesMax + 2) }
 
-    @inline(__always) mutating func put(_ byte: UInt8) { free[take(1)] = byte }
+    @inline(__always) mutating func put(_ byte: UInt8) { buffer[advance(1)] = byte }
 
     mutating func put(_ text: StaticString) { for index in 0..<text.utf8CodeUnitCount { put(text.utf8Start[index]) } }
 
     @inline(__always) mutating func endLine() {
-        let start = take(2)
-        free[start] = UInt8(ascii: "\r")
-        free[start + 1] = UInt8(ascii: "\n")
+        let start = advance(2)
+        buffer[start] = UInt8(ascii: "\r")
+        buffer[start + 1] = UInt8(ascii: "\n")
     }
 
     /// Writes a number without a `String`. Nearly every reply has one, and a `String` would cost more than the rest of a short reply.
@@ -35,9 +35,9 @@ struct ReplyCursor {
             digitCount += 1
             bound &*= 10
         }
-        let start = take(digitCount)
+        let start = advance(digitCount)
         for index in (start..<start + digitCount).reversed() {
-            free[index] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10)
+            buffer[index] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10)
             rest /= 10
         }
         endLine()
@@ -45,8 +45,8 @@ struct ReplyCursor {
 
     @inline(__always) mutating func putBulk(_ bytes: UnsafeRawBufferPointer) {
         if bytes.count < 100 { putShortLength(UInt32(truncatingIfNeeded: bytes.count)) } else { putNumber("$", Int64(bytes.count)) }
-        let start = take(bytes.count &+ 2)
-        guard let place = free.baseAddress?.advanced(by: start) else { return }
+        let start = advance(bytes.count &+ 2)
+        guard let place = buffer.baseAddress?.advanced(by: start) else { return }
         if let source = bytes.baseAddress { place.copyMemory(from: source, byteCount: bytes.count) }
         place.storeBytes(of: Self.lineEnd.littleEndian, toByteOffset: bytes.count, as: UInt16.self)
     }
@@ -57,12 +57,12 @@ struct ReplyCursor {
         if length >= 10 { put(UInt8(ascii: "$")) }
         let first = length >= 10 ? zero &+ length / 10 : UInt32(UInt8(ascii: "$"))
         let line = first | (zero &+ length % 10) << 8 | UInt32(Self.lineEnd) << 16
-        free.storeBytes(of: line.littleEndian, toByteOffset: take(4), as: UInt32.self)
+        buffer.storeBytes(of: line.littleEndian, toByteOffset: advance(4), as: UInt32.self)
     }
 
     /// Advances the cursor by `byteCount`, and returns its previous offset.
-    @inline(__always) private mutating func take(_ byteCount: Int) -> Int {
-        precondition(byteCount <= free.count &- count, "a reply fits into what was reserved for it")
+    @inline(__always) private mutating func advance(_ byteCount: Int) -> Int {
+        precondition(byteCount <= buffer.count &- count, "a reply fits into what was reserved for it")
         defer { count &+= byteCount }
         return count
     }

@@ -30,7 +30,8 @@ extension ByteBuffer {
         case .pairs(let items): version == .resp3 ? writePairs(items, as: version) : writeItems("*", items.count, items, as: version)
         case .scoredMembers(let strings):
             version == .resp3 ? writeScoredPairs(strings) : writeStrings("*", strings.count, strings, as: version)
-        case .keyed(let items): version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writePairs(items, as: version)
+        case .mapOrPairs(let items):
+            version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writePairs(items, as: version)
         case .push(let items): writeItems(version == .resp3 ? ">" : "*", items.count, items, as: version)
         case .set(let items): writeItems(version == .resp3 ? "~" : "*", items.count, items, as: version)
         }

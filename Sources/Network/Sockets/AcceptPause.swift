@@ -11,7 +11,7 @@ package final class AcceptPause: ChannelInboundHandler {
 
     private let log: (String) -> Void
     private var isPaused = false
-    private var lastLine: NIODeadline?
+    private var lastLoggedAt: NIODeadline?
 
     /// While `accept` keeps failing, `log` gets at most one line per `logInterval`.
     package init(log: @escaping (String) -> Void) { self.log = log }
@@ -19,8 +19,8 @@ package final class AcceptPause: ChannelInboundHandler {
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard let error = error as? IOError else { return context.fireErrorCaught(error) }
         let now = context.eventLoop.now
-        if lastLine.map({ now - $0 >= Self.logInterval }) ?? true {
-            lastLine = now
+        if lastLoggedAt.map({ now - $0 >= Self.logInterval }) ?? true {
+            lastLoggedAt = now
             log("a connection can't be accepted: \(String(cString: strerror(error.errnoCode))); it is tried again")
         }
         guard !isPaused else { return }

@@ -25,7 +25,7 @@ package enum Listening {
             let open = results.compactMap { try? $0.get() }
             let errors = results.compactMap { result in if case .failure(let error) = result { error } else { nil } }
             // A name may have an address that this machine lacks, for example without IPv6.
-            guard let error = errors.first(where: { !isMissing($0) }) ?? (open.isEmpty ? errors.first : nil) else { return open }
+            guard let error = errors.first(where: { !isAddressMissing($0) }) ?? (open.isEmpty ? errors.first : nil) else { return open }
             for channel in open { channel.close(promise: nil) }
             throw error
         }
@@ -42,10 +42,10 @@ package enum Listening {
         return "this machine does not have that address; behind NAT add 'listen: 0.0.0.0' to the node in the cluster file"
     }
 
-    private static func isMissing(_ error: any Error) -> Bool {
-        (error as? IOError).map { isMissing($0.errnoCode) } ?? false
+    private static func isAddressMissing(_ error: any Error) -> Bool {
+        (error as? IOError).map { isAddressMissing($0.errnoCode) } ?? false
     }
 
     /// Whether an attempt to listen failed because this machine lacks the address.
-    package static func isMissing(_ code: Int32) -> Bool { code == EADDRNOTAVAIL || code == EAFNOSUPPORT }
+    package static func isAddressMissing(_ code: Int32) -> Bool { code == EADDRNOTAVAIL || code == EAFNOSUPPORT }
 }

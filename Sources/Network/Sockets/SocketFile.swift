@@ -20,7 +20,7 @@ package struct SocketFile: Sendable {
         unlink(socket.path)
         path = socket.path
         descriptor = Self.makeSocket()
-        let code = Self.call(descriptor, socket.path) { bind($0, $1, $2) }
+        let code = Self.withSocketAddress(descriptor, socket.path) { bind($0, $1, $2) }
         guard code == 0, chmod(socket.path, socket.mode) == 0 else {
             let reason = Listening.reason(code == 0 ? errno : code)
             if code == 0 { unlink(socket.path) }
@@ -46,7 +46,7 @@ package struct SocketFile: Sendable {
         guard status.st_mode & S_IFMT == S_IFSOCK else { return "a file that is no socket is in the way: move it, or choose another path" }
         let descriptor = makeSocket()
         defer { close(descriptor) }
-        switch call(descriptor, path, { connect($0, $1, $2) }) {
+        switch withSocketAddress(descriptor, path, { connect($0, $1, $2) }) {
         case ECONNREFUSED, ENOENT: return nil
         case 0, EAGAIN: return "another process listens there: stop it, or choose another path"
         case let code: return "\(Listening.reason(code)): remove the file if no process uses it"
@@ -58,7 +58,9 @@ package struct SocketFile: Sendable {
     }
 
     /// Calls `body` with the socket address of `path`. Returns 0, or the `errno` value.
-    private static func call(_ descriptor: Int32, _ path: String, _ body: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Int32) -> Int32 {
+    private static func withSocketAddress(_ descriptor: Int32, _ path: String, _ body: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Int32)
+        -> Int32
+    {
         guard descriptor >= 0 else { return errno }
         guard let address = try? SocketAddress(unixDomainSocketPath: path) else { return ENAMETOOLONG }
         return address.withSockAddr { body(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }

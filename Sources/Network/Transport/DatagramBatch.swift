@@ -9,7 +9,7 @@ struct DatagramBatch {
     private let byteCountMax: Int
     private let allocator = ByteBufferAllocator()
     /// Datagrams that are full and closed.
-    private var closed: [ByteBuffer] = []
+    private var fullDatagrams: [ByteBuffer] = []
     /// The datagram that is still open. It is empty if nothing has been appended in this iteration. Its memory is reused after sending.
     private var current: ByteBuffer
     /// The open frame in `current`, once something has been appended.
@@ -37,13 +37,13 @@ struct DatagramBatch {
         let frame = open()
         let start = current.writerIndex
         write(&current, frame.version)
-        return settle(sectionAt: start)
+        return fit(sectionAt: start)
     }
 
     /// Passes all datagrams to `send`, and empties the batch.
     mutating func drain(_ send: (ByteBuffer) -> Void) {
-        for datagram in closed { send(datagram) }
-        closed.removeAll(keepingCapacity: true)
+        for datagram in fullDatagrams { send(datagram) }
+        fullDatagrams.removeAll(keepingCapacity: true)
         guard !isSent, let frame, current.readableBytes > FrameHeader.byteCount(of: frame.version) else { return }
         codec.closeFrame(frame, in: &current)
         send(current)
@@ -63,7 +63,7 @@ struct DatagramBatch {
     }
 
     /// Moves the last section into a new datagram if it overflows the current one. Removes it, and returns false, if it fits into none.
-    private mutating func settle(sectionAt start: Int) -> Bool {
+    private mutating func fit(sectionAt start: Int) -> Bool {
         guard current.writerIndex > byteCountMax, let frame else { return true }
         let byteCount = current.writerIndex - start
         var next: (buffer: ByteBuffer, frame: FrameCodec.OpenFrame)?
@@ -76,7 +76,7 @@ struct DatagramBatch {
         current.moveWriterIndex(to: start)
         guard let next else { return false }
         codec.closeFrame(frame, in: &current)
-        closed.append(current)
+        fullDatagrams.append(current)
         current = next.buffer
         self.frame = next.frame
         return true

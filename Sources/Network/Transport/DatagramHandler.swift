@@ -14,23 +14,23 @@ final class DatagramHandler: ChannelInboundHandler {
     /// Retained until the channel releases this handler.
     private let delegate: any DatagramDelegate
     /// How many datagrams have been read in this event loop iteration.
-    private var count = 0
+    private var datagramsRead = 0
     private var isBehind = false
 
     init(delegate: any DatagramDelegate) { self.delegate = delegate }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        count += 1
+        datagramsRead += 1
         delegate.received(datagram: unwrapInboundIn(data).data)
     }
 
     /// Allows more read calls in the next iteration if this one read a full batch. The timers of a thousand groups send more datagrams in
     /// one iteration than one call reads. Their answers would otherwise wait in the socket for longer and longer, until leaders step down.
     func channelReadComplete(context: ChannelHandlerContext) {
-        defer { count = 0 }
-        guard isBehind != (count >= DatagramSocket.readCount) else { return }
+        defer { datagramsRead = 0 }
+        guard isBehind != (datagramsRead >= DatagramSocket.datagramsPerRead) else { return }
         isBehind.toggle()
-        let calls = UInt(isBehind ? DatagramSocket.callsMax : 1)
+        let calls = UInt(isBehind ? DatagramSocket.readCallsMax : 1)
         try? context.channel.syncOptions?.setOption(.maxMessagesPerRead, value: calls)
     }
 
@@ -42,23 +42,23 @@ final class DatagramHandler: ChannelInboundHandler {
 /// The node's one datagram socket.
 enum DatagramSocket {
     /// How many datagrams one system call reads.
-    fileprivate static let readCount = 32
-    fileprivate static let callsMax = 32
+    fileprivate static let datagramsPerRead = 32
+    fileprivate static let readCallsMax = 32
     /// The buffer size for each datagram. A longer one is truncated, and fails its checksum.
-    private static let readByteCount = 2048
+    private static let datagramBufferBytes = 2048
     /// The size of the kernel's socket buffers. They have to be large, so that bursts from many shards are not lost.
-    private static let socketByteCount = 4 << 20
+    private static let socketBufferBytes = 4 << 20
 
     static func bind(
         to address: SocketAddress, eventLoop: any EventLoop, handler: @escaping @Sendable () -> DatagramHandler
     ) -> EventLoopFuture<any Channel> {
         DatagramBootstrap(group: eventLoop)
-            .channelOption(.datagramVectorReadMessageCount, value: readCount)
+            .channelOption(.datagramVectorReadMessageCount, value: datagramsPerRead)
             // Start with one read call per iteration. A second would nearly always find nothing, and leftover data is reported again.
             .channelOption(.maxMessagesPerRead, value: 1)
-            .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: readCount * readByteCount))
-            .channelOption(.socketOption(.so_rcvbuf), value: socketByteCount)
-            .channelOption(.socketOption(.so_sndbuf), value: socketByteCount)
+            .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: datagramsPerRead * datagramBufferBytes))
+            .channelOption(.socketOption(.so_rcvbuf), value: socketBufferBytes)
+            .channelOption(.socketOption(.so_sndbuf), value: socketBufferBytes)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(handler()) }
             }

@@ -6,13 +6,13 @@ struct KnownAddresses: Resolver, Sendable {
     let addresses: [SocketAddress]
     let eventLoop: any EventLoop
 
-    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { those(of: .inet) }
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { knownAddresses(of: .inet) }
 
-    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { those(of: .inet6) }
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { knownAddresses(of: .inet6) }
 
     func cancelQueries() {}
 
-    private func those(of family: NIOBSDSocket.ProtocolFamily) -> EventLoopFuture<[SocketAddress]> {
+    private func knownAddresses(of family: NIOBSDSocket.ProtocolFamily) -> EventLoopFuture<[SocketAddress]> {
         eventLoop.makeSucceededFuture(addresses.filter { $0.protocol == family })
     }
 }

@@ -3,7 +3,7 @@ package import NIOCore
 /// Tracks which traffic gets through between this node and a peer. Each protocol and each direction is judged separately, by its last
 /// activity, since a firewall may let only one of them through.
 package struct LinkHealth: Hashable, Sendable {
-    package enum Way: Int, Hashable, Sendable, CaseIterable {
+    package enum Direction: Int, Hashable, Sendable, CaseIterable {
         /// The peer's datagrams arrive here.
         case datagramsIn
         /// The peer has answered a datagram.
@@ -19,25 +19,25 @@ package struct LinkHealth: Hashable, Sendable {
 
     package init(since now: NIODeadline) {
         since = now
-        lastActivity = Way.allCases.map { _ in nil }
+        lastActivity = Direction.allCases.map { _ in nil }
     }
 
-    package mutating func sign(on way: Way, at now: NIODeadline) { lastActivity[way.rawValue] = now }
+    package mutating func recordActivity(on direction: Direction, at now: NIODeadline) { lastActivity[direction.rawValue] = now }
 
     /// Whether anything got through within `limit`. For the first `limit` after the link's creation, this is always true.
-    package func passes(_ way: Way, at now: NIODeadline, within limit: TimeAmount) -> Bool {
-        now - (lastActivity[way.rawValue] ?? since) <= limit
+    package func isWorking(_ direction: Direction, at now: NIODeadline, within limit: TimeAmount) -> Bool {
+        now - (lastActivity[direction.rawValue] ?? since) <= limit
     }
 
     /// Whether the peer has sent anything within `limit`, and both streams work. The streams get five times as long, since on a busy link
     /// their answers queue behind data.
     package func isHeard(at now: NIODeadline, within limit: TimeAmount) -> Bool {
-        [Way.streamIn, .datagramsIn].contains { passes($0, at: now, within: limit) } && hasStreams(at: now, within: limit * 5)
+        [Direction.streamIn, .datagramsIn].contains { isWorking($0, at: now, within: limit) } && hasStreams(at: now, within: limit * 5)
     }
 
     /// Whether streams work in both directions, as clients' commands and their answers require. Only observed activity counts, since
     /// leadership may move because of the result.
     package func hasStreams(at now: NIODeadline, within limit: TimeAmount) -> Bool {
-        [Way.streamIn, .streamOut].allSatisfy { way in lastActivity[way.rawValue].map { now - $0 <= limit } ?? false }
+        [Direction.streamIn, .streamOut].allSatisfy { direction in lastActivity[direction.rawValue].map { now - $0 <= limit } ?? false }
     }
 }

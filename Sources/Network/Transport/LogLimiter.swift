@@ -5,8 +5,8 @@ struct LogLimiter {
     private static let interval = TimeAmount.seconds(10)
 
     private struct Entry {
-        var last: NIODeadline
-        var suppressed = 0
+        var lastLoggedAt: NIODeadline
+        var suppressedCount = 0
     }
 
     /// Holds one entry for each reason, so its size is bounded.
@@ -15,14 +15,14 @@ struct LogLimiter {
     /// The line to log, if any.
     mutating func line(for reason: DropReason, at now: NIODeadline, _ text: @autoclosure () -> String) -> String? {
         guard let entry = entries[reason] else {
-            entries[reason] = Entry(last: now)
+            entries[reason] = Entry(lastLoggedAt: now)
             return text()
         }
-        guard now - entry.last >= Self.interval else {
-            entries[reason]?.suppressed += 1
+        guard now - entry.lastLoggedAt >= Self.interval else {
+            entries[reason]?.suppressedCount += 1
             return nil
         }
-        entries[reason] = Entry(last: now)
-        return entry.suppressed == 0 ? text() : "\(text()) (and \(entry.suppressed) more of this kind before)"
+        entries[reason] = Entry(lastLoggedAt: now)
+        return entry.suppressedCount == 0 ? text() : "\(text()) (and \(entry.suppressedCount) more of this kind before)"
     }
 }

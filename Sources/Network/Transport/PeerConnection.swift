@@ -31,12 +31,12 @@ final class PeerConnection {
 
     private let peer: NodeID
     private let peerName: String
-    private let name: PeerName
+    private let name: PeerResolver
     private let codec: FrameCodec
     private let limits: TransportLimits
     private let encryption: Encryption?
     private let eventLoop: any EventLoop
-    private let counts: CounterBox
+    private let counts: SharedCounters
     private weak var delegate: (any PeerConnectionDelegate)?
 
     private var state = State.idle
@@ -46,7 +46,7 @@ final class PeerConnection {
     private var channelByteCount = 0
     /// For how long the peer has neither echoed a probe nor accepted bytes. Only time in which this node was running counts, since after a
     /// pause of its own the answers are still unread.
-    private var silence = TimeAmount.zero
+    private var silentTime = TimeAmount.zero
     private var probes = StreamProbes(after: .random(in: 0...UInt64.max))
     private var hasBeenOpen = false
     private(set) var messagesSent: UInt64 = 0
@@ -62,8 +62,8 @@ final class PeerConnection {
     private static let abortedHandshakesMax: Int = 3
 
     init(
-        peer: NodeDescription, name: PeerName, codec: FrameCodec, limits: TransportLimits, encryption: Encryption?,
-        eventLoop: any EventLoop, counts: CounterBox, delegate: any PeerConnectionDelegate
+        peer: NodeDescription, name: PeerResolver, codec: FrameCodec, limits: TransportLimits, encryption: Encryption?,
+        eventLoop: any EventLoop, counts: SharedCounters, delegate: any PeerConnectionDelegate
     ) {
         self.peer = peer.id
         peerName = peer.name
@@ -114,10 +114,10 @@ final class PeerConnection {
     func tick() {
         guard case .open(let stream) = state else { return }
         let buffered = bufferedInChannel()
-        silence = silence + limits.probeInterval
-        if buffered < channelByteCount { answered() }
+        silentTime = silentTime + limits.probeInterval
+        if buffered < channelByteCount { recordAnswer() }
         channelByteCount = buffered
-        if silence > limits.streamSilenceMax {
+        if silentTime > limits.streamSilenceMax {
             stream.close()
         } else {
             probe()
@@ -237,7 +237,7 @@ extension PeerConnection: StreamDelegate {
         probes = StreamProbes(after: probes.last)
         isAnswering = false
         channelByteCount = 0
-        silence = .zero
+        silentTime = .zero
         delegate?.connectionOpened(address: stream.channel?.remoteAddress)
         greet(stream)
         flush()
@@ -266,13 +266,13 @@ extension PeerConnection: StreamDelegate {
             guard probes.provesLiveness(echo: number) else { continue }
             isAnswering = true
             delegate?.connectionEchoed(number)
-            answered()
+            recordAnswer()
             backoff.reset()
         }
     }
 
-    private func answered() {
-        silence = .zero
+    private func recordAnswer() {
+        silentTime = .zero
         // The peer's kernel accepts bytes even if its process does not answer.
         if isAnswering { delegate?.connectionAnswered() }
     }
@@ -292,10 +292,10 @@ extension PeerConnection: StreamDelegate {
         let hasTLS = exchange(&hasShownCertificate, with: false) || tlsFailure?.isAlert == true
         if hasTLS {
             abortedHandshakesLeft = Self.abortedHandshakesMax
-        } else if !isPlain, silence <= limits.streamSilenceMax {
+        } else if !isPlain, silentTime <= limits.streamSilenceMax {
             abortedHandshakesLeft = max(abortedHandshakesLeft - 1, 0)
         }
-        if let encryption, encryption.settings.acceptsPlain { isPlain = !isAnswering && !isPlain && abortedHandshakesLeft == 0 }
+        if let encryption, encryption.settings.acceptsPlaintext { isPlain = !isAnswering && !isPlain && abortedHandshakesLeft == 0 }
         isAnswering = false
         channelByteCount = 0
         codec.reconnects(to: peer)

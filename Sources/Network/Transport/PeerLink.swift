@@ -11,12 +11,12 @@ import NIOCore
 final class PeerLink {
     private static let heldMessagesMax = 65_536
     /// The longest time that a message waits for the peer's hello. By then its sender has resent it, if it still matters.
-    private static let holdMax = TimeAmount.seconds(1)
+    private static let holdTimeMax = TimeAmount.seconds(1)
 
     let peer: NodeID
     private let name: String
     private let limits: TransportLimits
-    private let counts: CounterBox
+    private let counts: SharedCounters
     private let codec: FrameCodec
     private var connection: PeerConnection?
     /// Tracks whether datagrams reach the peer. Nil if the cluster file allows only TCP.
@@ -24,11 +24,11 @@ final class PeerLink {
     private var health = LinkHealth(since: .now())
     private var batch: DatagramBatch
     private let datagramByteCountMax: Int
-    private let address: PeerName
+    private let address: PeerResolver
     /// The address that accepted the connection, since a name may have several.
     private var connectedAddress: SocketAddress?
     /// Whether this machine's routes or firewall block datagrams to the peer. This is logged once.
-    private var isRefused = false
+    private var areDatagramsBlocked = false
     /// Nil if nothing is encrypted.
     private let encryption: Encryption?
     private var sealer: DatagramSealer
@@ -49,7 +49,7 @@ final class PeerLink {
 
     init(
         peer: NodeDescription, codec: FrameCodec, usesDatagrams: Bool, limits: TransportLimits, encryption: Encryption?,
-        eventLoop: any EventLoop, counts: CounterBox, lookUp: @escaping NameLookup.Function
+        eventLoop: any EventLoop, counts: SharedCounters, lookUp: @escaping NameLookup.Function
     ) {
         self.encryption = encryption
         sealer = DatagramSealer(sender: codec.node.rawValue)
@@ -62,19 +62,19 @@ final class PeerLink {
         self.codec = codec
         reachability = usesDatagrams ? Reachability(firstNumber: .random(in: 0...UInt64.max)) : nil
         batch = DatagramBatch(codec: codec, peer: peer.id, byteCountMax: datagramByteCountMax)
-        address = PeerName(peer.peer, lookupTimeout: limits.lookUpTimeout, eventLoop: eventLoop, lookUp: lookUp)
+        address = PeerResolver(peer.peer, lookupTimeout: limits.lookUpTimeout, eventLoop: eventLoop, lookUp: lookUp)
         connection = PeerConnection(
             peer: peer, name: address, codec: codec, limits: limits, encryption: encryption, eventLoop: eventLoop, counts: counts,
             delegate: self)
     }
 
     /// The address for datagrams to the peer. Nil while none can be sent.
-    private var datagramAddress: SocketAddress? { maySendDatagrams ? connectedAddress ?? address.known.first : nil }
+    private var datagramAddress: SocketAddress? { maySendDatagrams ? connectedAddress ?? address.knownAddresses.first : nil }
 
     /// Whether datagrams may be sent. With encryption the peer must have the key first, unless it does not encrypt yet.
     private var maySendDatagrams: Bool {
         guard let encryption else { return true }
-        return sealer.isReady || encryption.settings.acceptsPlain && connection?.isPlain == true
+        return sealer.isReady || encryption.settings.acceptsPlaintext && connection?.isPlain == true
     }
 
     func start() { connection?.start() }
@@ -82,7 +82,7 @@ final class PeerLink {
     func stop() { connection?.stop() }
 
     /// Whether the peer runs a refused release. A stray old process with the peer's name does not count while the real one is connected.
-    private var runsOldRelease: Bool { refusedLevel != nil && !codec.knowsVersion(of: peer) }
+    private var runsOldRelease: Bool { refusedLevel != nil && !codec.hasNegotiatedVersion(of: peer) }
 
     /// Whether messages other than link messages may be sent to the peer. A refused release would accept them, and act on them.
     private var isAdmitted: Bool { codec.hasHello(from: peer) && !runsOldRelease }
@@ -103,7 +103,7 @@ final class PeerLink {
 
     /// Sends a node-level heartbeat or its reply. Drops it until the wire version is negotiated, since the initial version lacks it.
     func send(_ message: NodeMessage) {
-        guard codec.knowsVersion(of: peer) else { return }
+        guard codec.hasNegotiatedVersion(of: peer) else { return }
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(message) {
             messagesSentByDatagram += 1
         } else {
@@ -112,9 +112,9 @@ final class PeerLink {
     }
 
     func send(_ body: ServiceMessage, shard: ShardID) {
-        guard body.needsNegotiatedVersion ? codec.knowsVersion(of: peer) : isAdmitted else { return hold(.service(body, shard)) }
+        guard body.needsNegotiatedVersion ? codec.hasNegotiatedVersion(of: peer) : isAdmitted else { return hold(.service(body, shard)) }
         // A peer that may be of a former cluster would answer from old data. The map is exempt: it supplies the identity to check.
-        guard shard == ClusterDescription.mapID || !codec.isUnconfirmed(peer) else { return hold(.service(body, shard)) }
+        guard shard == ClusterDescription.mapID || !codec.mayBeOfOtherCluster(peer) else { return hold(.service(body, shard)) }
         connection?.send { $0.writeSection(body, shard: shard, version: $1) }
     }
 
@@ -155,17 +155,17 @@ final class PeerLink {
     /// until a probe is answered again.
     private func refused(_ error: Int32) {
         counts.value.sendErrors += 1
-        reachability?.lost()
-        guard !isRefused else { return }
-        isRefused = true
+        reachability?.markUnreachable()
+        guard !areDatagramsBlocked else { return }
+        areDatagramsBlocked = true
         counts.log("\(name): this machine can't send datagrams there (\(String(cString: strerror(error)))); everything goes by TCP")
     }
 
     func tick(at now: NIODeadline) {
-        if reachability?.expire(at: now, after: limits.reachableFor) == true {
+        if reachability?.expire(at: now, after: limits.reachabilityTimeout) == true {
             counts.log("\(name): datagrams no longer get through; everything goes by TCP")
         }
-        let overdueCount = heldMessages.prefix { $0.since + Self.holdMax < now }.count
+        let overdueCount = heldMessages.prefix { $0.since + Self.holdTimeMax < now }.count
         heldMessages.removeFirst(overdueCount)
         counts.value.queueDropped += UInt64(overdueCount)
         probe()
@@ -184,12 +184,12 @@ final class PeerLink {
     // MARK: Receiving
 
     /// Notes that something valid, or a part of it, has arrived by stream or datagram.
-    func recordActivity(on way: LinkHealth.Way) { health.sign(on: way, at: .now()) }
+    func recordActivity(on direction: LinkHealth.Direction) { health.recordActivity(on: direction, at: .now()) }
 
     /// Records the peer's hello, and sends the messages that have waited for it. Returns whether there were any.
     func accept(_ hello: Hello) throws(WireError) -> Bool {
         let wasRefused = runsOldRelease
-        try codec.heard(hello, from: peer)
+        try codec.recordHello(hello, from: peer)
         if wasRefused { refusedLevel = nil }
         let held = exchange(&heldMessages, with: [])
         for (section, _) in held {
@@ -219,7 +219,7 @@ final class PeerLink {
     /// Redials or probes the peer immediately, because the peer has just connected to this node.
     func peerHasDialled() { connection?.peerHasDialled() }
 
-    func hasStreams(at now: NIODeadline) -> Bool { health.hasStreams(at: now, within: limits.reachableFor) }
+    func hasStreams(at now: NIODeadline) -> Bool { health.hasStreams(at: now, within: limits.reachabilityTimeout) }
 
     func isHeard(at now: NIODeadline, within limit: TimeAmount) -> Bool { health.isHeard(at: now, within: limit) }
 
@@ -231,17 +231,17 @@ final class PeerLink {
             // this node send to other hosts.
             if datagramAddress != nil { _ = batch.append(LinkMessage.echo(number: number)) }
         case .echo(let number):
-            let isNews = reachability?.echoed(number, at: .now()) ?? false
-            if let lastEcho = reachability?.lastEcho { health.sign(on: .datagramsOut, at: lastEcho) }
+            let isNews = reachability?.recordEcho(number, at: .now()) ?? false
+            if let lastEcho = reachability?.lastEcho { health.recordActivity(on: .datagramsOut, at: lastEcho) }
             guard isNews else { break }
-            isRefused = false
+            areDatagramsBlocked = false
             counts.log("\(name): datagrams get through")
         }
     }
 
     // MARK: Encrypted datagrams
 
-    func take(_ key: DatagramKey) { opener.take(key) }
+    func addKey(_ key: DatagramKey) { opener.addKey(key) }
 
     func open(_ datagram: ByteBuffer) throws(DatagramOpener.Refusal) -> ByteBuffer { try opener.open(datagram) }
 
@@ -258,7 +258,8 @@ final class PeerLink {
             messagesReceivedByDatagram: messagesReceivedByDatagram, messagesSentByStream: connection?.messagesSent ?? 0,
             messagesReceivedByStream: messagesReceivedByStream, queueByteCount: connection?.queueByteCount ?? 0,
             version: codec.version(for: peer), usesDatagrams: reachability != nil,
-            ways: Set(LinkHealth.Way.allCases.filter { health.passes($0, at: now, within: limits.reachableFor) }))
+            workingDirections: Set(
+                LinkHealth.Direction.allCases.filter { health.isWorking($0, at: now, within: limits.reachabilityTimeout) }))
     }
 }
 
@@ -278,10 +279,10 @@ extension PeerLink: PeerConnectionDelegate {
 
     func connectionRefused(asRemovedIn epoch: UInt64) { onRemoved(peer, epoch) }
 
-    func connectionEchoed(_ probe: UInt64) { sealer.echoed(probe) }
+    func connectionEchoed(_ probe: UInt64) { sealer.recordEcho(probe) }
 
     func connectionAnswered() {
-        health.sign(on: .streamOut, at: .now())
+        health.recordActivity(on: .streamOut, at: .now())
         guard isConnectionNew else { return }
         isConnectionNew = false
         onConnected()

@@ -7,25 +7,26 @@ extension PeerTransport {
     func detector(for stream: StreamHandler) -> EncryptionDetector? {
         guard let encryption else { return nil }
         let shared = NIOLoopBound((transport: self, stream: stream), eventLoop: eventLoop)
-        return EncryptionDetector(acceptsPlain: encryption.settings.acceptsPlain) {
+        return EncryptionDetector(acceptsPlaintext: encryption.settings.acceptsPlaintext) {
             encryption.handler(forPeer: { shared.value.stream.certifiedNames = $0 }) { reason in
-                shared.value.transport.refused(.certificate, shared.value.stream, reason)
+                shared.value.transport.recordRefusal(.certificate, shared.value.stream, reason)
             }
-        } refusedPlain: { channel in
-            shared.value.transport.refused(.plain, shared.value.stream, "it does not encrypt: all nodes need tls: in their cluster file")
+        } rejectPlain: { channel in
+            shared.value.transport.recordRefusal(
+                .plain, shared.value.stream, "it does not encrypt: all nodes need tls: in their cluster file")
             channel.close(promise: nil)
         }
     }
 
-    private func refused(_ reason: DropReason, _ stream: StreamHandler, _ text: String) {
+    private func recordRefusal(_ reason: DropReason, _ stream: StreamHandler, _ text: String) {
         counts.drop(reason, "refused a connection from \(Self.name(of: stream.channel?.remoteAddress)): \(text)")
     }
 
     /// The frame in a datagram, decrypted if needed. Nil if the datagram is refused.
     func decrypted(_ datagram: ByteBuffer) -> ByteBuffer? {
         guard let encryption else { return datagram }
-        guard SealedDatagram.isOne(datagram) else {
-            if encryption.settings.acceptsPlain { return datagram }
+        guard SealedDatagram.isSealed(datagram) else {
+            if encryption.settings.acceptsPlaintext { return datagram }
             counts.drop(.plain, "dropped a datagram that is not encrypted: all nodes need tls: in their cluster file")
             return nil
         }

@@ -12,7 +12,7 @@ extension PeerTransport: DatagramDelegate {
             var frame = try codec.frame(datagram: plain)
             guard let link = link(from: frame.sender) else { throw .unknownSender(frame.sender) }
             // A node's key authenticates only frames from that node.
-            if SealedDatagram.isOne(datagram), SealedDatagram.sender(of: datagram) != frame.sender.rawValue {
+            if SealedDatagram.isSealed(datagram), SealedDatagram.sender(of: datagram) != frame.sender.rawValue {
                 throw .uncertified(frame.sender)
             }
             try codec.checkSender(of: frame)
@@ -72,17 +72,17 @@ extension PeerTransport: StreamDelegate {
         // The connection was accepted before the listener was closed, and opened after it. Left open, it would
         // answer probes for ever.
         guard !isStopped else { return stream.close() }
-        guard inbound.count < limits.inboundConnectionsMax else {
-            counts.drop(.tooManyConnections, "closed a connection: there are \(inbound.count) already")
+        guard inboundStreams.count < limits.inboundConnectionsMax else {
+            counts.drop(.tooManyConnections, "closed a connection: there are \(inboundStreams.count) already")
             return stream.close()
         }
-        inbound[ObjectIdentifier(stream)] = stream
+        inboundStreams[ObjectIdentifier(stream)] = stream
     }
 
     func stream(_ stream: StreamHandler, received frame: inout Frame) throws(WireError) {
         counts.value.framesReceived += 1
         // Check the sender first, so that a node of another cluster is not told that it has been removed.
-        if removed[frame.sender] == nil || !removedNodesHaveFormerIdentity { try codec.checkSender(of: frame) }
+        if removed[frame.sender] == nil || !wereNodesRemovedByRecovery { try codec.checkSender(of: frame) }
         guard let link = link(from: frame.sender) else {
             if let epoch = removed[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
             throw .unknownSender(frame.sender)
@@ -95,7 +95,7 @@ extension PeerTransport: StreamDelegate {
             if case .link(let message) = section {
                 if case .greeting = message { isGreeting = true }
                 if case .datagramKey(let number, let bytes) = message, stream.certifiedNames != nil {
-                    link.take(DatagramKey(number: number, bytes: bytes))
+                    link.addKey(DatagramKey(number: number, bytes: bytes))
                 }
                 try recordHello(in: message, on: link)
                 if case .probe(let number, _, _) = message {
@@ -133,7 +133,7 @@ extension PeerTransport: StreamDelegate {
         if let sender = stream.sender { links[Int(sender.rawValue)]?.recordActivity(on: .streamIn) }
     }
 
-    func streamClosed(_ stream: StreamHandler) { inbound[ObjectIdentifier(stream)] = nil }
+    func streamClosed(_ stream: StreamHandler) { inboundStreams[ObjectIdentifier(stream)] = nil }
 
     private func echo(on stream: StreamHandler) {
         guard let number = stream.lastProbe, let peer = stream.sender else { return }
@@ -154,13 +154,13 @@ extension PeerTransport: StreamDelegate {
     }
 
     /// Sends pending echoes, and closes silent connections. Runs once in each probe interval.
-    func reviewInboundConnections() {
-        for stream in inbound.values {
+    func tickInboundConnections() {
+        for stream in inboundStreams.values {
             // The next probe may be far behind in a full stream. The repeated echo tells the peer that its bytes arrive.
             if stream.owesEcho { echo(on: stream) }
-            stream.silence = stream.silence + limits.probeInterval
+            stream.silentTime = stream.silentTime + limits.probeInterval
             let limit = stream.hasValidFrame ? limits.inboundSilenceMax : limits.firstFrameTimeout
-            guard stream.silence > limit else { continue }
+            guard stream.silentTime > limit else { continue }
             counts.drop(.silentConnection, "closed a connection that sent nothing valid for \(limit.nanoseconds / 1_000_000_000) s")
             stream.close()
         }

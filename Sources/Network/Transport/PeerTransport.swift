@@ -58,7 +58,7 @@ package final class PeerTransport: NetworkPort {
     let limits: TransportLimits
     let handlers: TransportHandlers
     package let codec: FrameCodec
-    let counts: CounterBox
+    let counts: SharedCounters
     private var address: Address
     private let lookUp: NameLookup.Function
     private var peerAddresses: [NodeID: Address] = [:]
@@ -71,11 +71,11 @@ package final class PeerTransport: NetworkPort {
     /// The link to each peer, indexed by node id. Nil at index 0 and for this node.
     private(set) var links: [PeerLink?] = []
     /// Connections that other nodes have dialled.
-    var inbound: [ObjectIdentifier: StreamHandler] = [:]
+    var inboundStreams: [ObjectIdentifier: StreamHandler] = [:]
 
     /// The nodes that the map has removed, each with the map's epoch.
     private(set) var removed: [NodeID: UInt64] = [:]
-    private(set) var removedNodesHaveFormerIdentity: Bool = false
+    private(set) var wereNodesRemovedByRecovery: Bool = false
 
     private var listeners: [any Channel] = []
     private var datagramSocket: (any Channel)?
@@ -97,18 +97,18 @@ package final class PeerTransport: NetworkPort {
         self.handlers = handlers
         self.eventLoop = eventLoop
         codec = FrameCodec(cluster: description, node: node)
-        counts = CounterBox(log: handlers.log)
+        counts = SharedCounters(log: handlers.log)
         usesDatagrams = description.settings.transport == .udp
         self.encryption = encryption
         self.lookUp = lookUp
-        address = own.listening(for: own.peer)
+        address = own.listenAddress(for: own.peer)
         usePeers(of: description)
     }
 
     /// Updates the links to nodes that were added, removed or moved. The links to all others stay as they are.
     package func usePeers(of description: ClusterDescription) {
         codec.addNodes(of: description)
-        links += repeatElement(nil, count: max(0, description.nodeIndexCount - links.count))
+        links += repeatElement(nil, count: max(0, description.nodeArrayLength - links.count))
         names = links.indices.map { description.node(NodeID(rawValue: UInt16($0)))?.name ?? "" }
         for place in links.indices {
             let id = NodeID(rawValue: UInt16(place))
@@ -117,7 +117,7 @@ package final class PeerTransport: NetworkPort {
             peerAddresses[id] = peer?.peer
             links[place]?.stop()
             // Closing the peer's streams makes it redial, and so send the new link a key for its datagrams.
-            for stream in inbound.values where stream.sender == id { stream.close() }
+            for stream in inboundStreams.values where stream.sender == id { stream.close() }
             links[place] = peer.map {
                 PeerLink(
                     peer: $0, codec: codec, usesDatagrams: usesDatagrams, limits: limits, encryption: encryption, eventLoop: eventLoop,
@@ -133,7 +133,7 @@ package final class PeerTransport: NetworkPort {
     /// Sets the map's epoch, which every hello carries, and the nodes that the map has removed, which are told so when they connect.
     /// `haveFormerIdentity` is true if a recovery left them behind, and gave the cluster a new identity.
     package func setRemovedNodes(_ nodes: [NodeID: String], epoch: UInt64, haveFormerIdentity: Bool) {
-        removedNodesHaveFormerIdentity = haveFormerIdentity
+        wereNodesRemovedByRecovery = haveFormerIdentity
         codec.mapEpoch = epoch
         for (id, name) in nodes { codec.add(id, named: name) }
         removed = nodes.mapValues { _ in epoch }
@@ -264,7 +264,7 @@ package final class PeerTransport: NetworkPort {
         isStopped = true
         ticker?.cancel()
         for link in links { link?.stop() }
-        let channels = listeners + [datagramSocket].compactMap { $0 } + inbound.values.compactMap(\.channel)
+        let channels = listeners + [datagramSocket].compactMap { $0 } + inboundStreams.values.compactMap(\.channel)
         let closed = channels.map { channel in
             channel.close(promise: nil)
             return channel.closeFuture
@@ -299,15 +299,15 @@ package final class PeerTransport: NetworkPort {
     }
 
     private func openDatagramSocket(_ promise: EventLoopPromise<Void>) {
-        guard usesDatagrams else { return opened(promise) }
+        guard usesDatagrams else { return finishStart(promise) }
         bindDatagrams().assumeIsolated().whenComplete { result in
             switch result {
             case .failure(let error):
                 for listener in self.listeners { listener.close(promise: nil) }
                 promise.fail(self.bindError(error, "UDP"))
             case .success(let channel):
-                self.take(channel)
-                self.opened(promise)
+                self.useDatagramSocket(channel)
+                self.finishStart(promise)
             }
         }
     }
@@ -320,12 +320,12 @@ package final class PeerTransport: NetworkPort {
         return DatagramSocket.bind(to: address, eventLoop: eventLoop) { DatagramHandler(delegate: bound.value) }
     }
 
-    private func take(_ channel: any Channel) {
+    private func useDatagramSocket(_ channel: any Channel) {
         datagramSocket = channel
         datagramSender = DatagramSender(channel)
     }
 
-    private func opened(_ promise: EventLoopPromise<Void>) {
+    private func finishStart(_ promise: EventLoopPromise<Void>) {
         guard !isStopped else {
             for channel in listeners + [datagramSocket].compactMap({ $0 }) { channel.close(promise: nil) }
             return promise.fail(ChannelError.ioOnClosedChannel)
@@ -345,7 +345,7 @@ package final class PeerTransport: NetworkPort {
         let now = NIODeadline.now()
         for link in links { link?.tick(at: now) }
         reportStreamChanges(at: now)
-        reviewInboundConnections()
+        tickInboundConnections()
         if usesDatagrams, datagramSocket == nil { reopenDatagramSocket() }
         requestFlush()
         ticker = eventLoop.assumeIsolated().scheduleTask(in: limits.probeInterval) { [weak self] in self?.tick() }
@@ -362,7 +362,7 @@ package final class PeerTransport: NetworkPort {
     private func reopenDatagramSocket() {
         bindDatagrams().assumeIsolated().whenSuccess { channel in
             guard !self.isStopped, self.datagramSocket == nil else { return channel.close(promise: nil) }
-            self.take(channel)
+            self.useDatagramSocket(channel)
         }
     }
 

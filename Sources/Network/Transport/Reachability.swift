@@ -3,7 +3,7 @@ import NIOCore
 /// Whether datagrams reach a peer and come back, judged by probes and their echoes.
 struct Reachability {
     /// How many of the latest probes count. Echoes of older ones are too stale to prove reachability.
-    private static let probesKept: UInt64 = 4
+    private static let recentProbesMax: UInt64 = 4
 
     private var lastProbe: UInt64
     private(set) var lastEcho: NIODeadline?
@@ -18,14 +18,14 @@ struct Reachability {
     }
 
     /// Returns true if the peer has just become reachable.
-    mutating func echoed(_ number: UInt64, at now: NIODeadline) -> Bool {
-        guard lastProbe &- number < Self.probesKept else { return false }
+    mutating func recordEcho(_ number: UInt64, at now: NIODeadline) -> Bool {
+        guard lastProbe &- number < Self.recentProbesMax else { return false }
         lastEcho = now
         defer { isReachable = true }
         return !isReachable
     }
 
-    mutating func lost() { isReachable = false }
+    mutating func markUnreachable() { isReachable = false }
 
     /// Returns true if the peer has just become unreachable.
     mutating func expire(at now: NIODeadline, after limit: TimeAmount) -> Bool {

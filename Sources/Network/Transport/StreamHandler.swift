@@ -21,7 +21,7 @@ final class StreamHandler: ChannelInboundHandler {
     private var assembler: FrameAssembler
     private(set) var channel: (any Channel)?
     /// The time since the last valid frame. The owner adds to it, and counts only time in which this node was running.
-    var silence = TimeAmount.zero
+    var silentTime = TimeAmount.zero
     private(set) var hasValidFrame = false
     /// The node that sends on this connection. Nil until a valid frame has identified it.
     var sender: NodeID?
@@ -65,7 +65,7 @@ final class StreamHandler: ChannelInboundHandler {
             while var frame = try assembler.next() {
                 try delegate.stream(self, received: &frame)
                 hasValidFrame = true
-                silence = .zero
+                silentTime = .zero
             }
         } catch {
             delegate.stream(self, failed: error)

@@ -25,17 +25,17 @@ struct StreamQueue {
     /// Returns false, and appends nothing, if the message is longer than allowed.
     /// - Parameter write: gets the frame's version.
     mutating func append(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
-        guard place(write) else { return false }
+        guard appendSection(write) else { return false }
         messageCount += 1
         return true
     }
 
     /// Appends a link message. It is not added to `messageCount`, which counts only messages of replicas and clients.
     mutating func append(_ message: LinkMessage) {
-        _ = place { buffer, _ in buffer.writeSection(message) }
+        _ = appendSection { buffer, _ in buffer.writeSection(message) }
     }
 
-    private mutating func place(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
+    private mutating func appendSection(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
         if isSent { clear() }
         // Start a new frame if the wire version has changed: one in the old version would omit the newer fields.
         if openFrame?.version != codec.version(for: peer) { close() }

@@ -83,5 +83,5 @@ package struct PeerStatus: Hashable, Sendable {
     /// False if the cluster file says TCP only.
     package let usesDatagrams: Bool
     /// The protocols and directions that have worked recently, whichever `path` is in use.
-    package let ways: Set<LinkHealth.Way>
+    package let workingDirections: Set<LinkHealth.Direction>
 }

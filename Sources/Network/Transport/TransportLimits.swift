@@ -24,7 +24,7 @@ package struct TransportLimits: Sendable {
 
     package var probeInterval = TimeAmount.milliseconds(500)
     /// How long datagrams count as working after the last echo. A stream that is inactive for longer counts as missing.
-    package var reachableFor = TimeAmount.seconds(2)
+    package var reachabilityTimeout = TimeAmount.seconds(2)
     /// A stream is closed and dialled again if its peer neither echoes nor accepts bytes for this long.
     package var streamSilenceMax = TimeAmount.seconds(5)
     package var connectTimeout = TimeAmount.seconds(2)

@@ -12,7 +12,7 @@ import NIOCore
 enum BroadcastKind: UInt8 {
     case published = 96
     case script = 97
-    case scriptsForgotten = 98
+    case scriptsFlushed = 98
     case scriptsKilled = 99
     case pubSub = 100
 }
@@ -22,7 +22,7 @@ extension Broadcast {
         switch self {
         case .published: .published
         case .script: .script
-        case .scriptsForgotten: .scriptsForgotten
+        case .scriptsFlushed: .scriptsFlushed
         case .scriptsKilled: .scriptsKilled
         case .pubSub: .pubSub
         }
@@ -36,7 +36,7 @@ extension Broadcast {
             bytes.writeBytes(publication.payload)
         case .script(let source): bytes.writeBytes(source)
         case .pubSub(let packet): bytes.writeBytes(packet)
-        case .scriptsForgotten, .scriptsKilled: break
+        case .scriptsFlushed, .scriptsKilled: break
         }
     }
 
@@ -46,7 +46,7 @@ extension Broadcast {
             let isSharded = try reader.flag()
             self = .published(Publication(channel: try reader.byteString(), payload: reader.rest(), isSharded: isSharded))
         case .script: self = .script(reader.rest())
-        case .scriptsForgotten: self = .scriptsForgotten
+        case .scriptsFlushed: self = .scriptsFlushed
         case .scriptsKilled: self = .scriptsKilled
         case .pubSub: self = .pubSub(reader.rest())
         }

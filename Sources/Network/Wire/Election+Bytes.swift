@@ -59,7 +59,7 @@ extension Prepare {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         ballot.write(to: &bytes)
         from.write(to: &bytes)
-        released.writeOptional(to: &bytes)
+        releasedBallot.writeOptional(to: &bytes)
         guard version > WireVersion.first else { return }
         bytes.writeFlag(received != nil)
         if let received { bytes.writeLittleEndian(received) }
@@ -68,9 +68,9 @@ extension Prepare {
     init(from reader: inout BodyReader) throws(WireError) {
         let ballot = try Ballot(from: &reader)
         let from = try Slot(from: &reader)
-        let released = try Ballot?.readOptional(from: &reader)
+        let releasedBallot = try Ballot?.readOptional(from: &reader)
         let hasReceived = reader.version > WireVersion.first ? try reader.flag() : false
-        self.init(ballot: ballot, from: from, released: released, received: hasReceived ? try reader.integer() : nil)
+        self.init(ballot: ballot, from: from, releasedBallot: releasedBallot, received: hasReceived ? try reader.integer() : nil)
     }
 }
 
@@ -104,17 +104,17 @@ extension Rejection: WireCoded {
     }
 }
 
-/// Every wire version carries `holders`, the read leaseholders, since safety depends on them. They exist from feature level 4 on.
+/// Every wire version carries `leaseHolders`, the read leaseholders, since safety depends on them. They exist from feature level 4 on.
 extension Handover: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         ballot.write(to: &bytes)
-        if !holders.isEmpty { holders.write(to: &bytes) }
+        if !leaseHolders.isEmpty { leaseHolders.write(to: &bytes) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
         let ballot = try Ballot(from: &reader)
-        let hasHolders = reader.remaining > 0
-        self.init(ballot: ballot, holders: hasHolders ? try [NodeID](from: &reader) : [])
-        guard holders.isEmpty != hasHolders else { throw .malformed("an empty list of holders") }
+        let hasReadLeaseHolders = reader.remaining > 0
+        self.init(ballot: ballot, leaseHolders: hasReadLeaseHolders ? try [NodeID](from: &reader) : [])
+        guard leaseHolders.isEmpty != hasReadLeaseHolders else { throw .malformed("an empty list of holders") }
     }
 }

@@ -73,7 +73,7 @@ extension [SlottedEntry] {
 
 extension [Configuration.Member] {
     /// Per member: node u16, incarnation u64, voter u8.
-    private static var memberSize: Int { 11 }
+    private static var memberByteCount: Int { 11 }
 
     func writeMembers(to bytes: inout ByteBuffer) {
         bytes.writeLittleEndian(UInt32(count))
@@ -85,7 +85,7 @@ extension [Configuration.Member] {
     }
 
     static func readMembers(from reader: inout BodyReader) throws(WireError) -> [Configuration.Member] {
-        try reader.list(itemSize: memberSize) { (reader, previous: Configuration.Member?) throws(WireError) in
+        try reader.list(itemSize: memberByteCount) { (reader, previous: Configuration.Member?) throws(WireError) in
             let node = try NodeID(from: &reader)
             if let previous, previous.node >= node { throw .malformed("members out of order") }
             return Configuration.Member(node: node, incarnation: Incarnation(rawValue: try reader.integer()), isVoter: try reader.flag())

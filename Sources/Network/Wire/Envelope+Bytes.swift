@@ -2,7 +2,7 @@ import DecreePaxos
 import NIOCore
 
 /// The section kinds of messages between replicas. These numbers are part of the wire format, so they must never be reused.
-enum ReplicaKind: UInt8 {
+enum ReplicaMessageKind: UInt8 {
     case introduction = 1
     case preVote = 2
     case preVoteReply = 3
@@ -34,7 +34,7 @@ extension Envelope {
         if version > WireVersion.first, message.kind.hasClock { bytes.writeLittleEndian(clock.rawValue) }
     }
 
-    init(kind: ReplicaKind, from sender: NodeID, to receiver: NodeID, reader: inout BodyReader) throws(WireError) {
+    init(kind: ReplicaMessageKind, from sender: NodeID, to receiver: NodeID, reader: inout BodyReader) throws(WireError) {
         let from = ReplicaIdentity(
             node: sender, incarnation: Incarnation(rawValue: try reader.integer()), boot: Boot(rawValue: try reader.integer()))
         let to = ReplicaIdentity(
@@ -45,7 +45,7 @@ extension Envelope {
 }
 
 extension Message {
-    var kind: ReplicaKind {
+    var kind: ReplicaMessageKind {
         switch self {
         case .introduction: .introduction
         case .preVote: .preVote
@@ -85,7 +85,7 @@ extension Message {
         }
     }
 
-    init(kind: ReplicaKind, from reader: inout BodyReader) throws(WireError) {
+    init(kind: ReplicaMessageKind, from reader: inout BodyReader) throws(WireError) {
         switch kind {
         case .introduction: self = .introduction(try Introduction(from: &reader))
         case .preVote: self = .preVote(try PreVote(from: &reader))

@@ -33,7 +33,7 @@ package struct Frame {
     /// Throws if that probe has no hello, as those of release 0.1.0 do.
     func peekHello() throws(WireError) -> Hello? {
         var offset = sections.readerIndex
-        while let kind = sections.getInteger(at: offset, as: UInt8.self), kind != LinkKind.probe.rawValue {
+        while let kind = sections.getInteger(at: offset, as: UInt8.self), kind != LinkMessageKind.probe.rawValue {
             let body = offset + Section.headerByteCount
             guard let length = sections.getInteger(at: body - 4, endianness: .little, as: UInt32.self) else { return nil }
             offset = body + Int(length)
@@ -47,12 +47,12 @@ package struct Frame {
     }
 
     private func decode(_ number: UInt8, _ shard: ShardID, _ reader: inout BodyReader) throws(WireError) -> Section {
-        if let kind = ReplicaKind(rawValue: number) {
+        if let kind = ReplicaMessageKind(rawValue: number) {
             return .envelope(try Envelope(kind: kind, from: sender, to: receiver, reader: &reader), shard)
         }
-        if let kind = ServiceKind(rawValue: number) { return .service(try ServiceMessage(kind: kind, from: &reader), shard) }
-        if let kind = NodeKind(rawValue: number) { return .node(try NodeMessage(kind: kind, from: &reader)) }
-        if let kind = LinkKind(rawValue: number) { return .link(try LinkMessage(kind: kind, from: &reader)) }
+        if let kind = ServiceMessageKind(rawValue: number) { return .service(try ServiceMessage(kind: kind, from: &reader), shard) }
+        if let kind = NodeMessageKind(rawValue: number) { return .node(try NodeMessage(kind: kind, from: &reader)) }
+        if let kind = LinkMessageKind(rawValue: number) { return .link(try LinkMessage(kind: kind, from: &reader)) }
         if let kind = BroadcastKind(rawValue: number) { return .broadcast(try Broadcast(kind: kind, from: &reader)) }
         throw .malformed("section of kind \(number)")
     }

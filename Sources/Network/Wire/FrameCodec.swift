@@ -66,21 +66,21 @@ package final class FrameCodec {
     }
 
     /// Records the hello of a peer's probe. Throws, and records nothing, if the sender is of another cluster or too old a release.
-    package func heard(_ hello: Hello, from peer: NodeID) throws(WireError) {
+    package func recordHello(_ hello: Hello, from peer: NodeID) throws(WireError) {
         try check(hello, from: peer)
         peers[Int(peer.rawValue)] = Peer(
             version: min(WireVersion.newest, max(WireVersion.floor, hello.newestVersion)), hasSaidHello: true, mapEpoch: hello.mapEpoch,
             mapIdentity: hello.mapIdentity, clusterIdentity: hello.cluster)
     }
 
-    /// Throws if the frame has a hello that `heard` would refuse. A version 3 header does not distinguish two clusters with the same name
+    /// Throws if the frame has a hello that `recordHello` would refuse. A version 3 header does not distinguish two clusters with the same name
     /// and shards, so a receiver calls this before it attributes the frame to a peer.
     package func checkSender(of frame: Frame) throws(WireError) {
         if let hello = try frame.peekHello() { try check(hello, from: frame.sender) }
     }
 
     private func check(_ hello: Hello, from peer: NodeID) throws(WireError) {
-        guard hello.shards == shards, isOwn(hello.cluster), !hasForeignMap(hello) else { throw .foreignCluster }
+        guard hello.shards == shards, mayBeOwnCluster(hello.cluster), !hasForeignMap(hello) else { throw .foreignCluster }
         guard hello.name == names[Int(peer.rawValue)] else { throw .misnamedSender(peer) }
         guard hello.supportedLevel >= .floor else { throw .oldRelease(peer, hello.supportedLevel) }
     }
@@ -89,7 +89,7 @@ package final class FrameCodec {
     package func reconnects(to peer: NodeID) { peers[Int(peer.rawValue)].version = WireVersion.first }
 
     /// Whether the version has been negotiated, so that `version(for:)` is the newest that both speak, and not just the initial one.
-    package func knowsVersion(of peer: NodeID) -> Bool { version(for: peer) > WireVersion.first }
+    package func hasNegotiatedVersion(of peer: NodeID) -> Bool { version(for: peer) > WireVersion.first }
 
     package func version(for peer: NodeID) -> UInt8 { peers[Int(peer.rawValue)].version }
 
@@ -103,7 +103,7 @@ package final class FrameCodec {
     package func mapIdentity(of peer: NodeID) -> UInt64? { hasHello(from: peer) ? peers[Int(peer.rawValue)].mapIdentity : nil }
 
     /// Whether an identity may be this cluster's. Either identity is 0 while its node does not know of the cluster's bootstrap yet.
-    private func isOwn(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
+    private func mayBeOwnCluster(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
 
     /// Whether the hello names another cluster's map. Checked only if a cluster identity is unknown, since those are stronger evidence.
     private func hasForeignMap(_ hello: Hello) -> Bool {
@@ -113,7 +113,7 @@ package final class FrameCodec {
     }
 
     /// Whether the peer may turn out to be of another cluster, once this node has read the map's identity.
-    package func isUnconfirmed(_ peer: NodeID) -> Bool {
+    package func mayBeOfOtherCluster(_ peer: NodeID) -> Bool {
         let known = peers[Int(peer.rawValue)]
         return mapIdentity == 0 && known.mapIdentity != 0 && (known.clusterIdentity == 0 || clusterIdentity == 0)
     }
@@ -155,7 +155,7 @@ package final class FrameCodec {
     package func header(of buffer: ByteBuffer, frameByteCountMax: Int) throws(WireError) -> FrameHeader {
         let header = try FrameHeader(peeking: buffer)
         let isFirst = header.version == WireVersion.first
-        guard isFirst ? header.cluster == shards : isOwn(header.cluster) else { throw .foreignCluster }
+        guard isFirst ? header.cluster == shards : mayBeOwnCluster(header.cluster) else { throw .foreignCluster }
         let place = Int(header.sender.rawValue)
         guard place > 0, place < names.count, header.sender != node else { throw .unknownSender(header.sender) }
         guard !isFirst || header.senderName == names[place] else { throw .misnamedSender(header.sender) }

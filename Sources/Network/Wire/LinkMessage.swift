@@ -18,7 +18,7 @@ package enum LinkMessage: Hashable, Sendable {
 
 /// The section kinds of messages between transports. The section's shard is 0. These numbers are part of the wire format, so they must
 /// never be reused.
-enum LinkKind: UInt8 {
+enum LinkMessageKind: UInt8 {
     case greeting = 64
     case probe = 65
     case echo = 66
@@ -29,7 +29,7 @@ enum LinkKind: UInt8 {
 extension LinkMessage {
     private static let keyByteCount = 32
 
-    var kind: LinkKind {
+    var kind: LinkMessageKind {
         switch self {
         case .greeting: .greeting
         case .probe: .probe
@@ -53,7 +53,7 @@ extension LinkMessage {
         }
     }
 
-    init(kind: LinkKind, from reader: inout BodyReader) throws(WireError) {
+    init(kind: LinkMessageKind, from reader: inout BodyReader) throws(WireError) {
         switch kind {
         case .greeting: self = .greeting
         case .probe:

@@ -8,13 +8,13 @@ import NIOCore
 ///
 /// A time is a process u64 and an instant. A set of groups is a length u32, and bytes with one bit for each group. The kinds' numbers are
 /// part of the wire format, so they must never be reused.
-enum NodeKind: UInt8 {
+enum NodeMessageKind: UInt8 {
     case heartbeat = 80
     case reply = 81
 }
 
 extension NodeMessage {
-    var kind: NodeKind {
+    var kind: NodeMessageKind {
         switch self {
         case .heartbeat: .heartbeat
         case .reply: .reply
@@ -26,7 +26,7 @@ extension NodeMessage {
         case .heartbeat(let message):
             message.sentAt.write(to: &bytes)
             message.lease.write(to: &bytes)
-            message.answeredProbe.writeOptional(to: &bytes)
+            message.echoedProbe.writeOptional(to: &bytes)
             bytes.writeByteString(message.groups.bytes)
             guard let grants = message.readGrants else { return }
             grants.lease.write(to: &bytes)
@@ -38,7 +38,7 @@ extension NodeMessage {
         }
     }
 
-    init(kind: NodeKind, from reader: inout BodyReader) throws(WireError) {
+    init(kind: NodeMessageKind, from reader: inout BodyReader) throws(WireError) {
         let sentAt = try ProcessTime(from: &reader)
         switch kind {
         case .heartbeat:
@@ -49,7 +49,7 @@ extension NodeMessage {
             if reader.remaining > 0 {
                 grants = NodeReadGrants(lease: try TimeSpan(leaseFrom: &reader), groups: GroupSet(bytes: try reader.byteString()))
             }
-            self = .heartbeat(NodeHeartbeat(sentAt: sentAt, lease: lease, groups: groups, answeredProbe: probe, readGrants: grants))
+            self = .heartbeat(NodeHeartbeat(sentAt: sentAt, lease: lease, groups: groups, echoedProbe: probe, readGrants: grants))
         case .reply:
             let probe = try ProcessTime(from: &reader)
             self = .reply(NodeHeartbeatReply(sentAt: sentAt, groups: GroupSet(bytes: try reader.byteString()), probe: probe))
@@ -66,7 +66,7 @@ extension ProcessTime: WireCoded {
     init(from reader: inout BodyReader) throws(WireError) { self.init(process: try reader.integer(), instant: try Instant(from: &reader)) }
 }
 
-extension GroupTicket: WireCoded {
+extension HeartbeatGroupID: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         bytes.writeLittleEndian(process)
         bytes.writeLittleEndian(number)

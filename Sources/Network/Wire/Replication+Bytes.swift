@@ -37,11 +37,11 @@ extension Mark: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         ballot.write(to: &bytes)
         upTo.write(to: &bytes)
-        holders.write(to: &bytes)
+        leaseHolders.write(to: &bytes)
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
-        self.init(ballot: try Ballot(from: &reader), upTo: try Slot(from: &reader), holders: try [NodeID](from: &reader))
+        self.init(ballot: try Ballot(from: &reader), upTo: try Slot(from: &reader), leaseHolders: try [NodeID](from: &reader))
     }
 }
 
@@ -50,13 +50,13 @@ extension ReadGrant: WireCoded {
         ballot.write(to: &bytes)
         probe.write(to: &bytes)
         lease.write(to: &bytes)
-        needs.write(to: &bytes)
+        requiredSlot.write(to: &bytes)
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
         self.init(
             ballot: try Ballot(from: &reader), probe: try Instant(from: &reader), lease: try TimeSpan(leaseFrom: &reader),
-            needs: try Slot(from: &reader))
+            requiredSlot: try Slot(from: &reader))
     }
 }
 
@@ -69,12 +69,12 @@ extension Heartbeat {
         lease.write(to: &bytes)
         lastAcknowledged.write(to: &bytes)
         // Without the horizon, the receiver would consider its table fresher than it is.
-        let probe = version > WireVersion.first || horizon == chosenUpTo ? answeredProbe : nil
+        let probe = version > WireVersion.first || horizon == chosenUpTo ? echoedProbe : nil
         probe.writeOptional(to: &bytes)
         guard version > WireVersion.first else { return }
-        bytes.writeFlags(quiescenceOffer != nil, storedByAll != nil)
+        bytes.writeFlags(quiescenceOffer != nil, storedByAllUpTo != nil)
         quiescenceOffer?.write(to: &bytes)
-        storedByAll?.write(to: &bytes)
+        storedByAllUpTo?.write(to: &bytes)
         bytes.writeLittleEndian(UInt32(clamping: chosenUpTo.distance(to: horizon)))
     }
 
@@ -89,8 +89,8 @@ extension Heartbeat {
         let (hasOffer, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(
             ballot: ballot, ballotFirstSlot: first, chosenUpTo: chosenUpTo, sentAt: sentAt, lease: lease, lastAcknowledged: acknowledged,
-            answeredProbe: probe, quiescenceOffer: hasOffer ? try GroupTicket(from: &reader) : nil,
-            storedByAll: hasStored ? try Slot(from: &reader) : nil,
+            echoedProbe: probe, quiescenceOffer: hasOffer ? try HeartbeatGroupID(from: &reader) : nil,
+            storedByAllUpTo: hasStored ? try Slot(from: &reader) : nil,
             horizon: reader.version > WireVersion.first ? chosenUpTo.advanced(by: Int(try reader.integer(as: UInt32.self))) : .none)
     }
 }
@@ -106,7 +106,7 @@ extension HeartbeatReply {
         bytes.writeFlag(hasFreeSpace)
         supportedLevel.write(to: &bytes, version: version)
         guard version > WireVersion.first else { return }
-        bytes.writeLittleEndian(reach)
+        bytes.writeLittleEndian(connectedVoterCount)
         bytes.writeFlags(isQuiescent, storedUpTo != nil)
         storedUpTo?.write(to: &bytes)
         bytes.writeLittleEndian(UInt16(clamping: (syncTime?.nanoseconds ?? 0) / 1_000_000))
@@ -121,11 +121,12 @@ extension HeartbeatReply {
         let probe = try Instant(from: &reader)
         let hasFreeSpace = try reader.flag()
         let level = try FeatureLevel(from: &reader)
-        let reach: UInt8 = reader.version > WireVersion.first ? try reader.integer() : 0
+        let connectedVoterCount: UInt8 = reader.version > WireVersion.first ? try reader.integer() : 0
         let (isQuiescent, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(
             ballot: ballot, sentAt: sentAt, acknowledgement: acknowledgement, chosenUpTo: chosenUpTo, appliedUpTo: appliedUpTo,
-            probe: probe, hasFreeSpace: hasFreeSpace, supportedLevel: level, reach: reach, isQuiescent: isQuiescent,
+            probe: probe, hasFreeSpace: hasFreeSpace, supportedLevel: level, connectedVoterCount: connectedVoterCount,
+            isQuiescent: isQuiescent,
             storedUpTo: hasStored ? try Slot(from: &reader) : nil,
             syncTime: reader.version > WireVersion.first ? .milliseconds(Int64(try reader.integer(as: UInt16.self))) : nil)
     }
@@ -135,13 +136,13 @@ extension Fetch {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         from.write(to: &bytes)
         through.write(to: &bytes)
-        if version > WireVersion.first { bytes.writeLittleEndian(runs) }
+        if version > WireVersion.first { bytes.writeLittleEndian(messageCount) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
         self.init(
             from: try Slot(from: &reader), through: try Slot(from: &reader),
-            runs: reader.version > WireVersion.first ? try reader.integer() : 1)
+            messageCount: reader.version > WireVersion.first ? try reader.integer() : 1)
     }
 }
 
@@ -150,7 +151,7 @@ extension ChosenEntries {
         first.write(to: &bytes)
         chosenUpTo.write(to: &bytes)
         compactedUpTo.write(to: &bytes)
-        if version > WireVersion.first { bytes.writeFlag(isFollowed) }
+        if version > WireVersion.first { bytes.writeFlag(hasMoreMessages) }
         entries.writeWithBallots(to: &bytes)
     }
 
@@ -158,9 +159,9 @@ extension ChosenEntries {
         let first = try Slot(from: &reader)
         let chosenUpTo = try Slot(from: &reader)
         let compactedUpTo = try Slot(from: &reader)
-        let isFollowed = reader.version > WireVersion.first ? try reader.flag() : false
+        let hasMoreMessages = reader.version > WireVersion.first ? try reader.flag() : false
         self.init(
             first: first, entries: try .readWithBallots(from: &reader), chosenUpTo: chosenUpTo, compactedUpTo: compactedUpTo,
-            isFollowed: isFollowed)
+            hasMoreMessages: hasMoreMessages)
     }
 }

@@ -26,7 +26,7 @@ import NIOCore
 ///     changes              number u64, then nothing if any key may have changed, or the byte form of `KeyChanges` to the section's end
 ///
 /// These numbers are part of the wire format, so they must never be reused.
-enum ServiceKind: UInt8 {
+enum ServiceMessageKind: UInt8 {
     case propose = 32
     case outcome = 33
     case refused = 34
@@ -51,7 +51,7 @@ enum ServiceKind: UInt8 {
 }
 
 extension ServiceMessage {
-    var kind: ServiceKind {
+    var kind: ServiceMessageKind {
         switch self {
         case .propose: .propose
         case .outcome: .outcome
@@ -123,7 +123,7 @@ extension ServiceMessage {
         }
     }
 
-    init(kind: ServiceKind, from reader: inout BodyReader) throws(WireError) {
+    init(kind: ServiceMessageKind, from reader: inout BodyReader) throws(WireError) {
         switch kind {
         case .propose:
             self = .propose(

@@ -3,8 +3,8 @@ import Yams
 
 /// The fields for TLS and ACL users.
 extension ClusterFile {
-    private enum Plain: String, CaseIterable { case accept, refuse }
-    private enum Clients: String, CaseIterable { case anybody, certified }
+    private enum PlaintextPolicy: String, CaseIterable { case accept, refuse }
+    private enum ClientCertificatePolicy: String, CaseIterable { case anybody, certified }
 
     /// `tls: FOLDER`, or `tls: { certificates: FOLDER, plain: accept|refuse, clients: anybody|certified }`
     static func encryption(from fields: inout YAMLFields) throws(ConfigurationProblem) -> EncryptionSettings? {
@@ -13,13 +13,13 @@ extension ClusterFile {
         }
         if fields.isText("tls") {
             return try fields.optionalText("tls").map {
-                EncryptionSettings(folder: $0, acceptsPlain: false, clientsNeedCertificates: false)
+                EncryptionSettings(folder: $0, acceptsPlaintext: false, clientsNeedCertificates: false)
             }
         }
         guard var tls = try fields.optionalMapping("tls") else { return nil }
         let settings = EncryptionSettings(
-            folder: try tls.text("certificates"), acceptsPlain: try tls.choice("plain", of: Plain.self) == .accept,
-            clientsNeedCertificates: try tls.choice("clients", of: Clients.self) == .certified)
+            folder: try tls.text("certificates"), acceptsPlaintext: try tls.choice("plain", of: PlaintextPolicy.self) == .accept,
+            clientsNeedCertificates: try tls.choice("clients", of: ClientCertificatePolicy.self) == .certified)
         try tls.rejectUnknownFields()
         return settings
     }

@@ -25,9 +25,9 @@ extension ClusterFile {
         if let monitoring = try fields.choice("monitoring", of: ClusterSettings.Monitoring.self) { settings.monitoring = monitoring }
         if let mode = try fields.choice("replace", of: ClusterSettings.Replacement.self) { settings.replacement = mode }
         if let mode = try fields.choice("cluster-mode", of: ClusterMode.self) { settings.clusterMode = mode }
-        if let timeout = try fields.span("request-timeout", withinMilliseconds: timeoutLimit) { settings.requestTimeout = timeout }
-        if let staleness = try fields.span("staleness", withinMilliseconds: timeoutLimit) { settings.stalenessMax = staleness }
-        if let timeout = try fields.span("idle-timeout", withinMilliseconds: idleTimeoutLimit) {
+        if let timeout = try fields.duration("request-timeout", withinMilliseconds: timeoutLimit) { settings.requestTimeout = timeout }
+        if let staleness = try fields.duration("staleness", withinMilliseconds: timeoutLimit) { settings.stalenessMax = staleness }
+        if let timeout = try fields.duration("idle-timeout", withinMilliseconds: idleTimeoutLimit) {
             settings.idleTimeoutSeconds = (Int(timeout.milliseconds) + 999) / 1000
         }
         if let events = try fields.optionalText("keyspace-events") {

@@ -24,12 +24,12 @@ import Yams
 /// `request-timeout: 4s`, `staleness: 5s`, `idle-timeout: 5m`, `monitoring: open|tls|users`, `replace: manual|automatic`,
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`, and
 /// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`. `decree apply` writes
-/// `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.remembered`).
+/// `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.rowsAddedByApply`).
 ///
-/// An unknown field is refused, since a typo would otherwise silently do nothing. `YAMLForms` has the values that count as an absent field.
+/// An unknown field is refused, since a typo would otherwise silently do nothing. `YAMLNormalization` has the values that count as an absent field.
 package enum ClusterFile {
     /// What `decree apply` recorded about a shard.
-    private struct Memory {
+    private struct RecordedPlacement {
         let placed: [NodeID]
         let isAdded: Bool
     }
@@ -65,10 +65,10 @@ package enum ClusterFile {
         // Ignore unknown names, which may belong to nodes that were removed since.
         let placed: [String: [NodeID]] = try fields.lists("placed").mapValues { names in nodes.filter { names.contains($0.name) }.map(\.id)
         }
-        for ids in placed.values { placement.note(ids) }
+        for ids in placed.values { placement.countReplicas(ids) }
         let added = try fields.optionalList("added") ?? []
         for case var fields? in try fields.mappings("shards") {
-            let memory = Memory(placed: placed[fields.name] ?? [], isAdded: added.contains(fields.name))
+            let memory = RecordedPlacement(placed: placed[fields.name] ?? [], isAdded: added.contains(fields.name))
             shards.append(try shard(from: &fields, nodes: nodes, usualReplicas: replicas, memory, &placement))
         }
         let settings = try settings(from: &fields)
@@ -93,7 +93,9 @@ package enum ClusterFile {
     }
 
     /// Whether the word turns something on or off in other programs' files.
-    package static func isBooleanWord(_ word: String) -> Bool { isTrueWord(word) || YAMLForms.negations.contains(word.lowercased()) }
+    package static func isBooleanWord(_ word: String) -> Bool {
+        isTrueWord(word) || YAMLNormalization.falseWords.contains(word.lowercased())
+    }
 
     private static func isTrueWord(_ word: String) -> Bool { ["true", "yes", "on"].contains(word.lowercased()) }
 
@@ -104,7 +106,7 @@ package enum ClusterFile {
         let node = NodeDescription(
             id: NodeID(rawValue: UInt16(number)), name: fields.name, datacenter: try fields.text("datacenter"),
             peer: try fields.address("peer"), client: try fields.address("client"), http: try fields.optionalAddress("http"),
-            listen: try fields.optionalHost("listen"), isDrained: try isMarked("drained", &fields),
+            listen: try fields.optionalHost("listen"), isDrained: try readFlag("drained", &fields),
             sentinel: try fields.optionalAddress("sentinel"), socket: try socket(from: &fields))
         try fields.rejectUnknownFields()
         return node
@@ -122,7 +124,8 @@ package enum ClusterFile {
     }
 
     private static func shard(
-        from fields: inout YAMLFields, nodes: [NodeDescription], usualReplicas: Int?, _ memory: Memory, _ placement: inout ReplicaPlacement
+        from fields: inout YAMLFields, nodes: [NodeDescription], usualReplicas: Int?, _ memory: RecordedPlacement,
+        _ placement: inout ReplicaPlacement
     ) throws(ConfigurationProblem) -> ShardDescription {
         let text = try fields.text("keys")
         let keys: KeyRange
@@ -132,13 +135,13 @@ package enum ClusterFile {
             throw fields.problem("keys", "\(error)")
         }
         let leader = try fields.optionalText("leader").map { name throws(ConfigurationProblem) in try node(name, "leader", fields, nodes) }
-        let witnesses = try list("witnesses", &fields, nodes) ?? []
+        let witnesses = try readNodeList("witnesses", &fields, nodes) ?? []
         let ids = try replicas(
             from: &fields, nodes: nodes, leader: leader, witnesses: witnesses, usualReplicas: usualReplicas, placed: memory.placed,
             &placement)
         let source = try fields.optionalText("from").map { ShardID(name: $0) }
         let target = try fields.optionalText("into").map { ShardID(name: $0) }
-        let isRemoved = try isMarked("removed", &fields)
+        let isRemoved = try readFlag("removed", &fields)
         let reads = try fields.choice("reads", of: ReadMode.self)
         try fields.rejectUnknownFields()
         return ShardDescription(
@@ -156,14 +159,14 @@ package enum ClusterFile {
         return node.id
     }
 
-    private static func isMarked(_ field: String, _ fields: inout YAMLFields) throws(ConfigurationProblem) -> Bool {
+    private static func readFlag(_ field: String, _ fields: inout YAMLFields) throws(ConfigurationProblem) -> Bool {
         guard let text = try fields.optionalText(field) else { return false }
         guard isTrueWord(text) else { throw fields.problem(field, "write true or false") }
         return true
     }
 
     /// Reads a list of node names, and returns their sorted IDs. Nil if the field is absent.
-    private static func list(_ field: String, _ fields: inout YAMLFields, _ nodes: [NodeDescription]) throws(ConfigurationProblem)
+    private static func readNodeList(_ field: String, _ fields: inout YAMLFields, _ nodes: [NodeDescription]) throws(ConfigurationProblem)
         -> [NodeID]?
     {
         guard let names = try fields.optionalList(field) else { return nil }
@@ -182,12 +185,12 @@ package enum ClusterFile {
         placed: [NodeID],
         _ placement: inout ReplicaPlacement
     ) throws(ConfigurationProblem) -> [NodeID]? {
-        let named = try list("nodes", &fields, nodes)
+        let named = try readNodeList("nodes", &fields, nodes)
         let count = try fields.number("replicas", within: 1...ClusterDescription.replicasMax)
         if let named {
             guard count == nil else { throw fields.problem("replicas", "the shard names its nodes already: keep one of the two") }
             let ids = Set(named + witnesses).sorted()
-            placement.note(ids)
+            placement.countReplicas(ids)
             return ids
         }
         let usable = nodes.filter { !$0.isDrained }.map(\.id)

@@ -16,8 +16,8 @@ package enum ClusterFindings {
             return CheckFinding.intact(
                 "\(shard.name): keys \(shard.keys.text)" + source + target + names + (leader.map { ", led by \($0)" } ?? ""))
         }
-        return [size(of: cluster)] + nodes + shards + neededDatacenters(of: cluster) + neededNodes(of: cluster)
-            + [missingKeys(of: cluster)].compactMap { $0 }
+        return [size(of: cluster)] + nodes + shards + datacenterLossWarnings(of: cluster) + underReplicationWarnings(of: cluster)
+            + [unownedKeysWarning(of: cluster)].compactMap { $0 }
     }
 
     private static func size(of cluster: ClusterDescription) -> CheckFinding {
@@ -35,18 +35,18 @@ package enum ClusterFindings {
 
     /// The warnings of `decree apply`.
     package static func risks(of cluster: ClusterDescription) -> [String] {
-        let nodes = neededNodes(of: cluster)
-        return (nodes + neededDatacenters(of: cluster, replicasMin: 3)).map(\.text)
+        let nodes = underReplicationWarnings(of: cluster)
+        return (nodes + datacenterLossWarnings(of: cluster, replicasMin: 3)).map(\.text)
     }
 
-    private static func neededNodes(of cluster: ClusterDescription) -> [CheckFinding] {
+    private static func underReplicationWarnings(of cluster: ClusterDescription) -> [CheckFinding] {
         let names = cluster.owners.filter { cluster.nodes(of: $0).count < 3 }.map(\.name)
         guard cluster.nodes.count > 1, !names.isEmpty else { return [] }
         return [.note("with fewer than 3 replicas, \(NameList.text(names)) \(names.count == 1 ? "survives" : "survive") no loss of a node")]
     }
 
     /// Datacenters whose loss leaves some shards without a majority, in a cluster that has several.
-    private static func neededDatacenters(of cluster: ClusterDescription, replicasMin: Int = 1) -> [CheckFinding] {
+    private static func datacenterLossWarnings(of cluster: ClusterDescription, replicasMin: Int = 1) -> [CheckFinding] {
         guard Set(cluster.nodes.map(\.datacenter)).count > 1 else { return [] }
         var lost: [String: [String]] = [:]
         for shard in cluster.shards where cluster.nodes(of: shard).count >= replicasMin {
@@ -66,8 +66,8 @@ package enum ClusterFindings {
 
     private static func majority(of count: Int) -> Int { count / 2 + 1 }
 
-    private static func missingKeys(of cluster: ClusterDescription) -> CheckFinding? {
-        let gaps = cluster.unownedKeys
+    private static func unownedKeysWarning(of cluster: ClusterDescription) -> CheckFinding? {
+        let gaps = cluster.unownedKeyRanges
         guard !gaps.isEmpty else { return nil }
         let shown = gaps.prefix(gapsShownMax).map { gap in
             switch (gap.lower, gap.upper) {

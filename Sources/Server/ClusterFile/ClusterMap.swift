@@ -29,6 +29,6 @@ package struct ClusterMap: Codable, Hashable, Sendable {
 }
 
 /// The effect that a cluster file would have on a node: the reply to `DECREE MAP CHECK`.
-package enum FileEffect: String {
+package enum ClusterFileEffect: String {
     case same, live, restart
 }

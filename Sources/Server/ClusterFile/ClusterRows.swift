@@ -16,7 +16,7 @@ package struct ClusterRows: Hashable, Sendable {
     /// The rows that list the names of the other rows. The order in these lists decides node numbers and replica placement.
     package static let lists = ["settings", "nodes", "shards"]
     /// The rows that `decree apply` adds to an operator's file: where it placed replicas, and which shards it added for unowned keys.
-    package static let remembered: [String] = ["settings/placed", "settings/added"]
+    package static let rowsAddedByApply: [String] = ["settings/placed", "settings/added"]
     private static let localFields = ["tls", "users", "users-file"]
 
     package init(values: [String: String]) { self.values = values }
@@ -28,7 +28,7 @@ package struct ClusterRows: Hashable, Sendable {
         for field in Self.fields(try? Yams.compose(yaml: text)) where !Self.localFields.contains(field.name) {
             if Self.lists.contains(field.name) { set(field.name, Self.fields(field.value)) } else { settings.append(field) }
         }
-        set("settings", settings.sorted { $0.name < $1.name }.map { ($0.name, Self.portable($0.value, of: $0.name)) })
+        set("settings", settings.sorted { $0.name < $1.name }.map { ($0.name, Self.backwardCompatibleForm($0.value, of: $0.name)) })
     }
 
     /// The rows as the text of a cluster file.
@@ -43,7 +43,7 @@ package struct ClusterRows: Hashable, Sendable {
     package func text(withAccessOf file: String, users: [String]? = nil) -> String {
         let local = Self.fields(try? Yams.compose(yaml: file)).filter { Self.localFields.contains($0.name) }
         let lines: [String] = local.map { name, value in
-            if name == "users", let users { "users: \(Self.block(users))\n" } else { "\(name): \(Self.line(value))\n" }
+            if name == "users", let users { "users: \(Self.yamlBlockScalar(users))\n" } else { "\(name): \(Self.inlineYAML(value))\n" }
         }
         return text + lines.joined()
     }
@@ -66,7 +66,7 @@ package struct ClusterRows: Hashable, Sendable {
         var all = names(list).filter { $0 != name || value != nil }
         if value != nil, !all.contains(name) { all.insert(name, at: all.firstIndex { $0 == after }.map { $0 + 1 } ?? all.count) }
         values[list] = (list == "settings" ? all.sorted() : all).joined(separator: " ")
-        values[key] = value.flatMap { try? Yams.compose(yaml: $0) }.map(Self.line)
+        values[key] = value.flatMap { try? Yams.compose(yaml: $0) }.map(Self.inlineYAML)
     }
 
     /// Removes the shard's fields that are named in `dropped`, and adds the `new` ones, which replace fields of the same names.
@@ -95,8 +95,8 @@ package struct ClusterRows: Hashable, Sendable {
     /// Applies the difference between `original` and `edited` to these rows.
     package func applyingEdits(from original: ClusterRows, to edited: ClusterRows) -> ClusterRows {
         var result = self
-        // An operator's own file lacks the `remembered` rows, so their absence is not an edit.
-        for key in edited.keys(changedSince: original) where edited.values[key] != nil || !Self.remembered.contains(key) {
+        // An operator's own file lacks the `rowsAddedByApply` rows, so their absence is not an edit.
+        for key in edited.keys(changedSince: original) where edited.values[key] != nil || !Self.rowsAddedByApply.contains(key) {
             result.values[key] = edited.values[key]
         }
         for list in Self.lists {
@@ -110,14 +110,14 @@ package struct ClusterRows: Hashable, Sendable {
     }
 
     /// Returns these rows, updated with every row on which `one` and `other` agree.
-    package func taking(commonOf one: ClusterRows, _ other: ClusterRows) -> ClusterRows {
+    package func adoptingRows(commonOf one: ClusterRows, _ other: ClusterRows) -> ClusterRows {
         var common = one
         for key in one.keys(changedSince: other) { common.values[key] = values[key] }
         return applyingEdits(from: self, to: common)
     }
 
     private func fields(ofRow key: String) -> [String] {
-        Self.fields(try? Yams.compose(yaml: values[key] ?? "")).map { "\($0.name): \(Self.line($0.value))" }
+        Self.fields(try? Yams.compose(yaml: values[key] ?? "")).map { "\($0.name): \(Self.inlineYAML($0.value))" }
     }
 
     private mutating func change(row key: String, dropping dropped: [String], adding new: [String]) {
@@ -130,18 +130,18 @@ package struct ClusterRows: Hashable, Sendable {
 
     private mutating func set(_ list: String, _ fields: [(name: String, value: Yams.Node)]) {
         values[list] = fields.map(\.name).joined(separator: " ")
-        for (name, value) in fields { values["\(list)/\(name)"] = Self.line(value) }
+        for (name, value) in fields { values["\(list)/\(name)"] = Self.inlineYAML(value) }
     }
 
     private static func fields(_ node: Yams.Node?) -> [(name: String, value: Yams.Node)] {
-        let all = (node?.mapping.flatMap(YAMLForms.pairs) ?? []).map { (name: $0.key.scalar?.string ?? "", value: $0.value) }
+        let all = (node?.mapping.flatMap(YAMLNormalization.pairs) ?? []).map { (name: $0.key.scalar?.string ?? "", value: $0.value) }
         // Releases before 0.7.0 accept any word as a delimiter. Their maps may have that row, and must read back unchanged.
-        return all.filter { !YAMLForms.isUnset($1, of: $0) || $0 == "family-delimiter" && $1.scalar?.string != "" }
+        return all.filter { !YAMLNormalization.isUnset($1, of: $0) || $0 == "family-delimiter" && $1.scalar?.string != "" }
     }
 
     /// Converts a setting to a form that releases before 0.5.0 can read, since they read the map too. They accept no fractions, and times
     /// only as `300ms`, `5s` or `2m`.
-    private static func portable(_ value: Yams.Node, of setting: String) -> Yams.Node {
+    private static func backwardCompatibleForm(_ value: Yams.Node, of setting: String) -> Yams.Node {
         var value = value
         if setting == "limits" {
             for (name, limit) in fields(value) {
@@ -157,17 +157,17 @@ package struct ClusterRows: Hashable, Sendable {
     }
 
     /// Formats lines as a YAML block scalar. Falls back on a quoted string, since a block can't be empty or hold every character.
-    private static func block(_ lines: [String]) -> String {
+    private static func yamlBlockScalar(_ lines: [String]) -> String {
         guard !lines.isEmpty, lines.joined().utf8.allSatisfy({ 0x20...0x7E ~= $0 }) else {
             return quotedIfNeeded(lines.joined(separator: "\n") + "\n")
         }
         return (["|"] + lines).joined(separator: "\n  ")
     }
 
-    private static func line(_ node: Yams.Node) -> String {
+    private static func inlineYAML(_ node: Yams.Node) -> String {
         if let text = node.scalar?.string { return quotedIfNeeded(text) }
-        if let items = node.sequence { return "[" + items.map(line).joined(separator: ", ") + "]" }
-        return "{ " + fields(node).map { "\($0.name): \(line($0.value))" }.joined(separator: ", ") + " }"
+        if let items = node.sequence { return "[" + items.map(inlineYAML).joined(separator: ", ") + "]" }
+        return "{ " + fields(node).map { "\($0.name): \(inlineYAML($0.value))" }.joined(separator: ", ") + " }"
     }
 
     private static func quotedIfNeeded(_ text: String) -> String {

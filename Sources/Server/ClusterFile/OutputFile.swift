@@ -5,7 +5,7 @@ package struct OutputFile: ~Copyable {
     private let path: String
     private let descriptor: Int32
 
-    private var partPath: String { path + ".part" }
+    private var temporaryPath: String { path + ".part" }
 
     /// Creates `path.part`, and overwrites one that an earlier attempt left. By default, only owner and group can read the file.
     package init(_ path: String, mode: mode_t = 0o640) throws(ExitFailure) {
@@ -19,7 +19,7 @@ package struct OutputFile: ~Copyable {
     deinit {
         close(descriptor)
         // After `finish`, the file has its final name, and this deletes nothing.
-        unlink(partPath)
+        unlink(temporaryPath)
     }
 
     package static func write(_ text: String, to path: String, mode: mode_t = 0o640) throws(ExitFailure) {
@@ -28,7 +28,7 @@ package struct OutputFile: ~Copyable {
         try file.finish()
     }
 
-    package borrowing func write(_ bytes: [UInt8]) throws(ExitFailure) { try Self.write(bytes, to: descriptor, named: partPath) }
+    package borrowing func write(_ bytes: [UInt8]) throws(ExitFailure) { try Self.write(bytes, to: descriptor, named: temporaryPath) }
 
     package static func write(_ bytes: [UInt8], to descriptor: Int32, named path: String) throws(ExitFailure) {
         guard tryWrite(bytes, to: descriptor) else { throw failure("write", path) }
@@ -52,15 +52,15 @@ package struct OutputFile: ~Copyable {
     }
 
     package consuming func finish() throws(ExitFailure) {
-        guard fsync(descriptor) == 0 else { throw Self.failure("sync", partPath) }
-        guard rename(partPath, path) == 0 else { throw Self.failure("rename", partPath) }
+        guard fsync(descriptor) == 0 else { throw Self.failure("sync", temporaryPath) }
+        guard rename(temporaryPath, path) == 0 else { throw Self.failure("rename", temporaryPath) }
         try Self.syncDirectory(of: path)
     }
 
     /// Finishes two files that belong together. Both are durable before either is renamed, and there is no sync between the two renames.
     package consuming func finish(before other: consuming OutputFile) throws(ExitFailure) {
         let files: [(descriptor: Int32, part: String, path: String)] = [
-            (descriptor, partPath, path), (other.descriptor, other.partPath, other.path),
+            (descriptor, temporaryPath, path), (other.descriptor, other.temporaryPath, other.path),
         ]
         for file in files where fsync(file.descriptor) != 0 { throw Self.failure("sync", file.part) }
         for file in files where rename(file.part, file.path) != 0 { throw Self.failure("rename", file.part) }
@@ -76,13 +76,13 @@ package struct OutputFile: ~Copyable {
             guard access(directory, F_OK) != 0 else { continue }
             let isLast = name.endIndex == names.last?.endIndex
             guard mkdir(directory, isLast ? mode : 0o777) == 0 || errno == EEXIST else { throw failure("make", directory) }
-            try syncName(ofDirectory: directory)
+            try syncParent(ofDirectory: directory)
         }
     }
 
     /// Syncs the parent of a new directory, so that its name is durable. Skips a parent that this user can't read, since it can't be
     /// synced.
-    package static func syncName(ofDirectory path: String) throws(ExitFailure) {
+    package static func syncParent(ofDirectory path: String) throws(ExitFailure) {
         if access(path + "/..", R_OK) == 0 { try syncDirectory(of: path + "/../") }
     }
 

@@ -4,19 +4,19 @@ import DecreeSharding
 /// The passwords and hashes in a cluster file.
 extension ParsedFile {
     /// Whether the file has a password, or the hash of one.
-    package var hasSecrets: Bool { hasPlainPasswords || ruleWords.contains { "#!".contains($0.first ?? " ") && $0.count == 65 } }
+    package var hasSecrets: Bool { hasPlainPasswords || possibleACLRules.contains { "#!".contains($0.first ?? " ") && $0.count == 65 } }
 
-    var hasPlainPasswords: Bool { ruleWords.contains { "><".contains($0.first ?? " ") && $0.count > 1 } }
+    var hasPlainPasswords: Bool { possibleACLRules.contains { "><".contains($0.first ?? " ") && $0.count > 1 } }
 
     /// Returns the file's text with these rows, for showing to clients. If it has passwords, they are hashed and the comments are dropped.
-    package func publicText(with rows: ClusterRows) -> String {
+    package func redactedText(with rows: ClusterRows) -> String {
         guard hasPlainPasswords else { return rows == self.rows ? text : rows.text(withAccessOf: text) }
         return rows.text(withAccessOf: text, users: hashedUsers?.map { $0.joined(separator: " ") })
     }
 
-    /// Whether both files have the same `tls` and users. A password equals its hash, since a file may have come from `publicText`.
-    package func hasAccess(of other: ParsedFile) -> Bool {
-        guard let hashedUsers else { return cluster.hasAccess(of: other.cluster) }
+    /// Whether both files have the same `tls` and users. A password equals its hash, since a file may have come from `redactedText`.
+    package func hasSameAccessSettings(of other: ParsedFile) -> Bool {
+        guard let hashedUsers else { return cluster.hasSameAccessSettings(of: other.cluster) }
         return cluster.encryption == other.cluster.encryption && hashedUsers == other.hashedUsers
     }
 
@@ -38,7 +38,7 @@ extension ParsedFile {
     }
 
     /// The words that may be ACL rules. Comments are included, since a commented-out line still reveals its password.
-    private var ruleWords: [Substring] {
+    private var possibleACLRules: [Substring] {
         let lines = (text + "\n" + (usersText ?? "")).split(whereSeparator: \.isNewline)
         return lines.flatMap { line in line.split { $0 == " " || $0 == "\t" }.drop { !$0.lowercased().hasSuffix("user") } }
     }

@@ -36,7 +36,7 @@ package struct ParsedFile: Sendable {
             lines.replaceSubrange(start..<start + (own == nil ? 0 : 1), with: line)
         }
         let edited = try? ParsedFile(text: lines.joined(separator: "\n") + "\n")
-        if let edited, edited.rows == new, edited.cluster.hasAccess(of: cluster) { return edited }
+        if let edited, edited.rows == new, edited.cluster.hasSameAccessSettings(of: cluster) { return edited }
         return try ParsedFile(text: new.text(withAccessOf: text), name: name)
     }
 

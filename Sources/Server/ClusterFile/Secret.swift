@@ -6,7 +6,7 @@ package enum Secret {
     package static let passwordVariable: String = "DECREE_PASSWORD"
     /// The ACL text for a cluster whose only user is `default`, with the password from `passwordVariable`.
     package static let users = "user default on password-env=\(passwordVariable) ~* &* +@all\n"
-    package static let usersField = "users: |\n  " + users
+    package static let defaultUsersYAML = "users: |\n  " + users
 
     /// Returns the value of the variable `name`, or else the content of the file that `name_FILE` names. Nil if both are unset or empty.
     package static func inEnvironment(_ name: String) throws(ExitFailure) -> String? {

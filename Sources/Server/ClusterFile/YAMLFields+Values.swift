@@ -18,7 +18,7 @@ extension YAMLFields {
     }
 
     mutating func address(_ field: String) throws(ConfigurationProblem) -> Address {
-        guard let address = try optionalAddress(field) else { throw missing(field) }
+        guard let address = try optionalAddress(field) else { throw missingFieldProblem(field) }
         return address
     }
 
@@ -50,7 +50,7 @@ extension YAMLFields {
         return size
     }
 
-    mutating func span(_ field: String, withinMilliseconds limits: ClosedRange<Int>) throws(ConfigurationProblem) -> TimeSpan? {
+    mutating func duration(_ field: String, withinMilliseconds limits: ClosedRange<Int>) throws(ConfigurationProblem) -> TimeSpan? {
         guard let text = try optionalText(field) else { return nil }
         guard let count = Quantity.time(text, in: .milliseconds) else {
             throw problem(field, "'\(text)' is no time: write one with its unit, as 300ms, 1.5s or 10 min")

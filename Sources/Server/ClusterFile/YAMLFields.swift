@@ -5,19 +5,19 @@ struct YAMLFields {
     let path: String
     private let source: YAMLSource
     private let pairs: [(name: String, value: Yams.Node)]
-    private var known: [String] = []
+    private var requestedFieldNames: [String] = []
 
     init(_ node: Yams.Node, path: String, in source: YAMLSource) throws(ConfigurationProblem) {
         self.path = path
         self.source = source
         guard let mapping = node.mapping else { throw source.problem(at: path, "must have fields, as 'name: value' or { name: value }") }
-        guard let merged = YAMLForms.pairs(of: mapping) else {
-            throw source.problem(at: path, "'<<' takes fields, as in <<: *name, from at most \(YAMLForms.mergedMappingsMax) places")
+        guard let merged = YAMLNormalization.pairs(of: mapping) else {
+            throw source.problem(at: path, "'<<' takes fields, as in <<: *name, from at most \(YAMLNormalization.mergedMappingsMax) places")
         }
         var pairs: [(name: String, value: Yams.Node)] = []
         for (key, value) in merged {
             guard let name = key.scalar?.string else { throw source.problem(at: path, "the name of a field must be a plain word") }
-            source.note(Self.join(path, name), line: key.mark?.line ?? value.mark?.line)
+            source.recordLine(Self.join(path, name), line: key.mark?.line ?? value.mark?.line)
             pairs.append((name, value))
         }
         self.pairs = pairs
@@ -32,7 +32,7 @@ struct YAMLFields {
     func isText(_ field: String) -> Bool { pairs.contains { $0.name == field && $0.value.scalar != nil } }
 
     /// Whether the field is present, but empty or `null`.
-    func isNull(_ field: String) -> Bool { pairs.contains { $0.name == field && YAMLForms.isNull($0.value) } }
+    func isNull(_ field: String) -> Bool { pairs.contains { $0.name == field && YAMLNormalization.isNull($0.value) } }
 
     /// How the field's text is written: plain, in quotes, or as a block.
     func style(of field: String) -> Yams.Node.Scalar.Style? { pairs.first { $0.name == field }?.value.scalar?.style }
@@ -42,19 +42,19 @@ struct YAMLFields {
     func problem(_ field: String, _ text: String) -> ConfigurationProblem { source.problem(at: Self.join(path, field), text) }
 
     mutating func optionalText(_ field: String) throws(ConfigurationProblem) -> String? {
-        guard let value = take(field) else { return nil }
+        guard let value = readValue(field) else { return nil }
         guard let text = value.scalar?.string else { throw problem(field, "must be one plain value") }
         return text
     }
 
     mutating func text(_ field: String) throws(ConfigurationProblem) -> String {
-        guard let text = try optionalText(field) else { throw missing(field) }
+        guard let text = try optionalText(field) else { throw missingFieldProblem(field) }
         return text
     }
 
     /// A list of plain values, as `[a, b]` or with one on each line. Nil where the field is missing.
     mutating func optionalList(_ field: String) throws(ConfigurationProblem) -> [String]? {
-        guard let value = take(field) else { return nil }
+        guard let value = readValue(field) else { return nil }
         let texts = value.sequence.map { $0.map { $0.scalar?.string ?? "" } } ?? []
         guard !texts.isEmpty, texts.allSatisfy({ !$0.isEmpty }) else {
             throw problem(field, "must be a list of plain values, as in [a, b]")
@@ -71,13 +71,13 @@ struct YAMLFields {
     }
 
     mutating func optionalMapping(_ field: String) throws(ConfigurationProblem) -> YAMLFields? {
-        guard let value = take(field) else { return nil }
+        guard let value = readValue(field) else { return nil }
         return try YAMLFields(value, path: Self.join(path, field), in: source)
     }
 
     /// Reads the mappings under user-chosen names, in the file's order. An entry whose value is just `word` yields nil.
     mutating func mappings(_ field: String, or word: String? = nil) throws(ConfigurationProblem) -> [YAMLFields?] {
-        guard let value = take(field) else { throw missing(field) }
+        guard let value = readValue(field) else { throw missingFieldProblem(field) }
         let outer = try YAMLFields(value, path: Self.join(path, field), in: source)
         var mappings: [YAMLFields?] = []
         for (name, value) in outer.pairs {
@@ -89,26 +89,26 @@ struct YAMLFields {
     }
 
     func rejectUnknownFields() throws(ConfigurationProblem) {
-        guard let other = pairs.first(where: { !known.contains($0.name) }) else { return }
-        throw problem(other.name, "is not known here: the fields are \(known.joined(separator: ", "))")
+        guard let other = pairs.first(where: { !requestedFieldNames.contains($0.name) }) else { return }
+        throw problem(other.name, "is not known here: the fields are \(requestedFieldNames.joined(separator: ", "))")
     }
 
-    func missing(_ field: String) -> ConfigurationProblem {
+    func missingFieldProblem(_ field: String) -> ConfigurationProblem {
         if isNull(field) { return problem(field, "has no value") }
-        if let other = pairs.first(where: { !known.contains($0.name) && isNear($0.name, field) }) {
+        if let other = pairs.first(where: { !requestedFieldNames.contains($0.name) && isLikelyTypo($0.name, field) }) {
             return problem(other.name, "is not known here: did you mean '\(field)'?")
         }
         return path.isEmpty ? problem("'\(field)' is missing") : problem("has no '\(field)'; add it")
     }
 
     /// Guesses whether one name is a typo of the other: both have about the same length, and nearly the same letters.
-    private func isNear(_ one: String, _ other: String) -> Bool {
+    private func isLikelyTypo(_ one: String, _ other: String) -> Bool {
         abs(one.count - other.count) <= 1 && Set(one).symmetricDifference(Set(other)).count <= 2
     }
 
-    private mutating func take(_ field: String) -> Yams.Node? {
-        known.append(field)
-        return pairs.first { $0.name == field && !YAMLForms.isUnset($0.value, of: field) }?.value
+    private mutating func readValue(_ field: String) -> Yams.Node? {
+        requestedFieldNames.append(field)
+        return pairs.first { $0.name == field && !YAMLNormalization.isUnset($0.value, of: field) }?.value
     }
 
     private static func join(_ path: String, _ field: String) -> String { path.isEmpty ? field : "\(path).\(field)" }

@@ -7,7 +7,7 @@ final class YAMLSource {
 
     init(file: String) { self.file = file }
 
-    func note(_ path: String, line: Int?) { lines[path] = line }
+    func recordLine(_ path: String, line: Int?) { lines[path] = line }
 
     /// A problem with the field at `path`. It names the line of that field, or else of the nearest enclosing field.
     func problem(at path: String, _ text: String) -> ConfigurationProblem {
@@ -26,7 +26,7 @@ final class YAMLSource {
         guard let root else {
             throw ConfigurationProblem(file: file, line: nil, text: "is empty; a cluster file has cluster, nodes and shards")
         }
-        note("", line: root.mark?.line)
+        recordLine("", line: root.mark?.line)
         return try YAMLFields(root, path: "", in: self)
     }
 

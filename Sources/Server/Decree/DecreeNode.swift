@@ -31,7 +31,7 @@ public struct DecreeNode: Service {
         do throws(ExitFailure) {
             node = try await RunningNode(
                 configurationPath: clusterFile, nodeName: name, directory: directory, eventLoops: eventLoops,
-                log: PrintableLog.around(logger))
+                log: PrintableLog.wrapping(logger))
             store = DecreeStore(node)
         } catch {
             throw DecreeError(error)

@@ -13,7 +13,7 @@ import DecreeSharding
 public struct DecreeStore: Sendable {
     /// The maximum number of attempts of a `transaction`.
     private static let attemptsMax = 100
-    private static let pauseMax = Duration.milliseconds(500)
+    private static let retryBackoffMax = Duration.milliseconds(500)
 
     private let node: RunningNode
     var settings: ClusterSettings { node.settings }
@@ -22,7 +22,7 @@ public struct DecreeStore: Sendable {
 
     /// The value of a key, or nil if there is no such key.
     public func get(_ key: String) async throws(DecreeError) -> [UInt8]? {
-        guard case .value(let value) = try await execute(.query(.get(key: bytes(of: key)))) else { throw Self.unexpected }
+        guard case .value(let value) = try await execute(.query(.get(key: bytes(of: key)))) else { throw Self.unexpectedReplyError }
         return value
     }
 
@@ -52,12 +52,12 @@ public struct DecreeStore: Sendable {
     /// Runs any Redis command on keys, including scripts and blocking commands. Its arguments may be any bytes.
     @discardableResult
     public func send(_ command: [[UInt8]]) async throws(DecreeError) -> DecreeReply {
-        guard case .value(let written?) = try Self.outcome(of: await node.execute(words: command)) else { throw Self.unexpected }
+        guard case .value(let written?) = try Self.outcome(of: await node.execute(words: command)) else { throw Self.unexpectedReplyError }
         let reply = written.withUnsafeBytes { bytes in
             var rest = bytes
             return DecreeReply(takenFrom: &rest)
         }
-        guard let reply else { throw Self.unexpected }
+        guard let reply else { throw Self.unexpectedReplyError }
         if case .error(let text) = reply { throw DecreeError(reply: text) }
         return reply
     }
@@ -90,7 +90,7 @@ public struct DecreeStore: Sendable {
             do { try await Task.sleep(for: pause * Double.random(in: 0...1)) } catch {
                 throw DecreeError(.cancelled(mayHaveWritten: false))
             }
-            pause = min(pause * 2, Self.pauseMax)
+            pause = min(pause * 2, Self.retryBackoffMax)
         }
         throw DecreeError(
             .unavailable, "other clients changed the keys of this transaction \(Self.attemptsMax) times: nothing has happened")
@@ -108,9 +108,9 @@ public struct DecreeStore: Sendable {
     }
 
     /// Returns the key's bytes. Throws if the key or the value exceeds the cluster's size limits.
-    func bytes(of key: String, value: [UInt8] = []) throws(DecreeError) -> [UInt8] { try checked(Array(key.utf8), value: value) }
+    func bytes(of key: String, value: [UInt8] = []) throws(DecreeError) -> [UInt8] { try checkedKey(Array(key.utf8), value: value) }
 
-    func checked(_ key: [UInt8], value: [UInt8]) throws(DecreeError) -> [UInt8] {
+    func checkedKey(_ key: [UInt8], value: [UInt8]) throws(DecreeError) -> [UInt8] {
         guard key.count <= settings.keyBytesMax else {
             throw DecreeError(.refused, "a key of \(key.count) bytes is over the limit of \(settings.keyBytesMax) (key-bytes)")
         }
@@ -121,7 +121,7 @@ public struct DecreeStore: Sendable {
     }
 
     /// The error for an answer whose kind does not match the command. Such an answer may come from another node.
-    static let unexpected = DecreeError(.indeterminate, "the answer does not belong to the command")
+    static let unexpectedReplyError = DecreeError(.indeterminate, "the answer does not belong to the command")
 }
 
 extension TimeToLive {

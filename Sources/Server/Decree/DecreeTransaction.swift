@@ -17,10 +17,10 @@ public struct DecreeTransaction: Sendable {
 
     private let store: DecreeStore
     /// Each key that was read, with the slot of its last write. Keys are bytes, since Swift treats two encodings of "é" as equal strings.
-    private var read: [[UInt8]: WatchedKey] = [:]
+    private var watchedKeys: [[UInt8]: WatchedKey] = [:]
     private var writes: [[UInt8]: Write] = [:]
     /// Whether two reads of one key differed. The transaction must then fail, even if the key is absent again at the commit.
-    private var hasSeenChange = false
+    private var hasSeenInconsistentRead = false
 
     init(_ store: DecreeStore) { self.store = store }
 
@@ -31,13 +31,13 @@ public struct DecreeTransaction: Sendable {
         let both = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: [bytes])), .query(.get(key: bytes))])
         guard case .transaction(let outcomes?) = try await store.execute(.query(.transaction(both))), outcomes.count == 2,
             case .integers(let slots) = outcomes[0], let slot = slots.first.flatMap({ $0 }).map(UInt64.init(bitPattern:))
-        else { throw DecreeStore.unexpected }
-        let earlier = read.updateValue(WatchedKey(key: bytes, modifiedSlot: slot), forKey: bytes)
-        if earlier?.isUnchanged(slot) == false { hasSeenChange = true }
+        else { throw DecreeStore.unexpectedReplyError }
+        let earlier = watchedKeys.updateValue(WatchedKey(key: bytes, modifiedSlot: slot), forKey: bytes)
+        if earlier?.isUnchanged(slot) == false { hasSeenInconsistentRead = true }
         switch outcomes[1] {
         case .value(let value): return value
         case .failed(let failure): throw DecreeError(failure)
-        default: throw DecreeStore.unexpected
+        default: throw DecreeStore.unexpectedReplyError
         }
     }
 
@@ -63,7 +63,7 @@ public struct DecreeTransaction: Sendable {
     func commit() async throws(DecreeError) -> Bool {
         var commands: [Command] = []
         for (key, write) in writes.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-            commands.append(.mutation(write.mutation(of: try store.checked(key, value: write.value ?? []))))
+            commands.append(.mutation(write.mutation(of: try store.checkedKey(key, value: write.value ?? []))))
         }
         return try await commit(commands)
     }
@@ -71,10 +71,11 @@ public struct DecreeTransaction: Sendable {
     func hasConsistentReads() async throws(DecreeError) -> Bool { try await commit([]) }
 
     private func commit(_ commands: [Command]) async throws(DecreeError) -> Bool {
-        guard !hasSeenChange else { return false }
+        guard !hasSeenInconsistentRead else { return false }
         // A single read is atomic anyway.
-        guard !commands.isEmpty || read.count > 1 else { return true }
-        let transaction = Transaction(conditions: read.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }, commands: commands)
+        guard !commands.isEmpty || watchedKeys.count > 1 else { return true }
+        let transaction = Transaction(
+            conditions: watchedKeys.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }, commands: commands)
         let command: Command = commands.isEmpty ? .query(.transaction(transaction)) : .mutation(.transaction(transaction))
         var limits = GatewayLimits()
         limits.raiseToFitLargestValues(store.settings)
@@ -82,7 +83,7 @@ public struct DecreeTransaction: Sendable {
         guard command.byteCount <= bytesMax else {
             throw DecreeError(.refused, "a transaction of \(command.byteCount) bytes is over the limit of \(bytesMax): split it")
         }
-        guard case .transaction(let outcomes) = try await store.execute(command) else { throw DecreeStore.unexpected }
+        guard case .transaction(let outcomes) = try await store.execute(command) else { throw DecreeStore.unexpectedReplyError }
         return outcomes != nil
     }
 }

@@ -5,7 +5,7 @@ import Logging
 struct PrintableLog: LogHandler {
     private var handler: any LogHandler
 
-    static func around(_ logger: Logger) -> Logger {
+    static func wrapping(_ logger: Logger) -> Logger {
         var logger = logger
         logger.handler = PrintableLog(handler: logger.handler)
         return logger

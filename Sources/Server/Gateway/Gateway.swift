@@ -60,7 +60,7 @@ package final class Gateway: LoopMember {
     var reusablePushArray: [ClientPush] = []
     /// How many further flushes of all `CLIENT TRACKING` caches were requested in the 50 ms after the last one. They are combined into a
     /// single flush, to limit the rate. Nil outside those 50 ms.
-    var cacheFlushRequestsDuringCooldown: Int?
+    var coalescedCacheFlushCount: Int?
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
@@ -216,7 +216,7 @@ package final class Gateway: LoopMember {
             deadline.cancel()
             completion(())
         }
-        for handler in connections { handler.closeForStop() }
+        for handler in connections { handler.closeForShutdown() }
         completeShutdownIfIdle?()
     }
 
@@ -228,7 +228,7 @@ package final class Gateway: LoopMember {
 
     /// Returns the timestamp, in microseconds, by which the leader orders and identifies a client that blocks, as in `BLPOP`. It is `time`,
     /// increased if necessary so that no two blocking commands of this node get the same one.
-    func makeUniqueBlockingStartTime(notBefore time: Int64) -> Int64 {
+    func uniqueBlockingTimestamp(notBefore time: Int64) -> Int64 {
         shared.lastBlockingStartMicroseconds.withLock { last in
             last = max(time, last + 1)
             return last

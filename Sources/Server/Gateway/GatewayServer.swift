@@ -38,8 +38,8 @@ package final class GatewayServer {
     /// means any free port, which `gateway.clientPortAddress` then holds. Fails with `GatewayListenError` if a listener can't be opened.
     package func listen(as node: NodeDescription) -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
-        let client = node.listening(for: node.client)
-        let sentinel = node.sentinel.map(node.listening)
+        let client = node.listenAddress(for: node.client)
+        let sentinel = node.sentinel.map(node.listenAddress)
         var outdated: [ListenerKind] = []
         if addresses[.client] != client { outdated.append(.client) }
         if addresses[.sentinel] != sentinel { outdated.append(.sentinel) }
@@ -135,7 +135,7 @@ package final class GatewayServer {
     private static let bytesPerSocketRead = 4096
 
     private static func makeEncryptionDetector(_ encryption: Encryption, _ gateway: Gateway) -> EncryptionDetector {
-        EncryptionDetector(acceptsPlain: encryption.settings.acceptsPlain, makeHandler: encryption.handlerForClient) { channel in
+        EncryptionDetector(acceptsPlaintext: encryption.settings.acceptsPlaintext, makeHandler: encryption.handlerForClient) { channel in
             gateway.counters.refusedPlaintextConnections += 1
             let line = "-ERR this node takes only encrypted connections: connect with TLS, as redis-cli --tls does\r\n"
             channel.writeAndFlush(ByteBuffer(string: line)).whenComplete { _ in channel.close(promise: nil) }

@@ -8,7 +8,7 @@ package enum NodeProcess {
     /// its parent process.
     package static func run(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int?, stopsWhenInputEnds: Bool,
-        logSettings: LogSettings, login: LoginRule, restore: NodeRecovery.Restore
+        logSettings: LogSettings, login: PasswordPolicy, restore: NodeRecovery.Restore
     ) async throws(ExitFailure) {
         ProcessSetup.ignoreSignals()
         let log = NodeLog.make(node: nodeName, logSettings)
@@ -28,7 +28,7 @@ package enum NodeProcess {
             case .stop(let reason):
                 log.notice("stopping: \(reason)")
                 manager?.notifyStopping()
-                requests.endProcessOnNext()
+                requests.exitOnNextSignal()
                 await node.stop()
                 LineOutput.standardError.flush()
                 return

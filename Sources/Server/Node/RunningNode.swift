@@ -14,12 +14,12 @@ import Synchronization
 /// A node whose files and ports are open.
 package final class RunningNode: Sendable {
     package let settings: ClusterSettings
-    private let requests: NodeRequests
+    private let requests: MapFollowerQueue
     private let storage: NodeStorage
     private let runtime: NodeRuntimeHandle
-    private let following: Task<Void, Never>
-    private let polling: Task<Void, Never>
-    private let watching: Task<Void, Never>
+    private let mapFollowerTask: Task<Void, Never>
+    private let mapPollerTask: Task<Void, Never>
+    private let accessFilesWatchTask: Task<Void, Never>
     private let log: Logger
     private let isStopped = Atomic<Bool>(false)
 
@@ -27,11 +27,11 @@ package final class RunningNode: Sendable {
     /// running after its removal. The default for `eventLoops` depends on the core count.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
-        control: ProcessControl? = nil, login: LoginRule = .followsFiles
+        control: ProcessControl? = nil, login: PasswordPolicy = .decidedByClusterFile
     ) async throws(ExitFailure) {
         let loopCount = eventLoops ?? LoopPlacement.defaultCount()
         try Self.check(loopCount: loopCount)
-        let openFiles = OpenFiles.withRaisedLimit()
+        let openFiles = OpenFileBudget.withRaisedLimit()
         let clusterFileStamp = FileStamp(configurationPath)
         let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
         let cluster = configuration.cluster
@@ -41,31 +41,32 @@ package final class RunningNode: Sendable {
         let leftovers = LeftoverReplicas(configuration)
         let knownChanges = try NodeUsers.copy(in: directory)
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
-        let userChanges = knownChanges ?? UserChanges()
-        if cluster.nodes.count == 1, let knownChanges { try UsersVersion(in: directory).requireReached(by: knownChanges.version) }
+        let userChanges = knownChanges ?? ACLUserChanges()
+        if cluster.nodes.count == 1, let knownChanges { try UsersVersion(in: directory).checkNotNewer(by: knownChanges.version) }
         let users = userChanges.applied(to: usersInFiles)
-        let protections = Protections(directory: directory)
-        if login != .mayBeOpen { try protections.checkUsers(files: usersInFiles, users: users) }
+        let protections = ProtectionMarkers(directory: directory)
+        if login != .allowsNoPassword { try protections.checkUsers(files: usersInFiles, users: users) }
         try protections.checkEncryption(cluster.encryption, users: users)
         let passwordGuard = PasswordGuard(cluster, login: login)
         try passwordGuard.checkRunning(with: usersInFiles, users: users)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
-        try StartCheck.requirePorts(of: node, in: cluster, directory: directory)
+        try StartCheck.requireFreePorts(of: node, in: cluster, directory: directory)
         // Storage's pools take as many threads as they can get, so reserve some for the event loops, the HTTP port and Dispatch.
-        let storage = try ThreadReservation.keeping(loopCount + 1 + ThreadReservation.countForDispatch) { () throws(ExitFailure) in
+        let storage = try ThreadReservation.withReservedThreads(loopCount + 1 + ThreadReservation.dispatchThreadCount) {
+            () throws(ExitFailure) in
             try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
         }
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
-        storage.describe(cluster, to: log)
-        for problem in SecretFiles.protectAll(in: directory, socket: node.socket) { log.warning("\(problem)") }
-        do { try DirectoryClaim.createID(in: directory, ifNewBy: storage.openedLedgers) } catch { log.warning("\(error)") }
+        storage.logReplicaState(cluster, to: log)
+        for problem in SecretFiles.restrictPermissions(in: directory, socket: node.socket) { log.warning("\(problem)") }
+        do { try DirectoryClaim.createID(in: directory, ifNewBy: storage.ledgerStatesAtOpen) } catch { log.warning("\(error)") }
         do throws(ExitFailure) {
             try protections.record(files: usersInFiles)
             try protections.record(cluster.encryption)
-        } catch { log.error("\(Protections.recordFailureText): \(error)") }
-        var protection = NodeProtection(node: node.name, isAlone: cluster.nodes.count == 1, records: protections, log: log)
-        protection.use(isProtected: !usersInFiles.isOpen || cluster.needsClientCertificates)
+        } catch { log.error("\(ProtectionMarkers.markerWriteFailureText): \(error)") }
+        var protection = NodeProtection(node: node.name, isAlone: cluster.nodes.count == 1, markers: protections, log: log)
+        protection.use(isProtected: !usersInFiles.allowsAnonymousFullAccess || cluster.needsClientCertificates)
         let awaitsProtection = !protection.isProtected && !users.needsLogin && cluster.nodes.count > 1
         let usualMax = GatewayLimits().clientsMax
         let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: loopCount, atMost: usualMax)
@@ -77,20 +78,21 @@ package final class RunningNode: Sendable {
                 """)
         }
         // SwiftNIO traps if an event loop can't open its descriptors. The HTTP port has a loop too.
-        if let shortage = DescriptorShortage(needing: (loopCount + 1) * OpenFiles.descriptorsPerEventLoop) {
+        if let shortage = DescriptorShortage(needing: (loopCount + 1) * OpenFileBudget.descriptorsPerEventLoop) {
             storage.close()
             throw .inputOutput("the event loops can't start: \(shortage)")
         }
-        let requests = NodeRequests()
+        let requests = MapFollowerQueue()
         let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name), log: log)
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
-        let parts = NodeParts(
+        let parts = NodeContext(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
-            encryption: access.encryption, facts: SharedNodeInfo(users: protection.admitted(users)), fileText: configuration.text,
+            encryption: access.encryption, sharedInfo: SharedNodeInfo(users: protection.effectiveUsers(users)),
+            clusterFileText: configuration.text,
             mapIdentity: MapIdentity(in: directory, hadMap: hasMap), requests: requests, manager: manager, log: log)
         do {
             runtime = try await .start(
-                parts, map: configuration.copy?.map, clientsMax: clientsMax, users: protection.admitted(users),
+                parts, map: configuration.copy?.map, clientsMax: clientsMax, users: protection.effectiveUsers(users),
                 awaitsUsers: isNew || !hasMap || awaitsProtection)
         } catch {
             storage.close()
@@ -99,11 +101,11 @@ package final class RunningNode: Sendable {
         log.notice("serving clients on \(node.client), peers on \(node.peer)")
         if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
         if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
-        if protection.admitted(users).isOpen, !cluster.needsClientCertificates {
+        if protection.effectiveUsers(users).allowsAnonymousFullAccess, !cluster.needsClientCertificates {
             log.notice("no password: \(AccessFiles.openAccessWarning(node))")
         }
-        if let warning = cluster.peerWarning(of: [node]) { log.warning("\(warning)") }
-        if users.locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
+        if let warning = cluster.unauthenticatedPeerWarning(of: [node]) { log.warning("\(warning)") }
+        if users.locksEverybodyOut { log.warning("\(AccessFiles.noUserCanLogInWarning)") }
         for warning in AccessFiles.warnings(of: cluster, at: configurationPath) { log.warning("\(warning)") }
         settings = cluster.settings
         self.storage = storage
@@ -111,21 +113,23 @@ package final class RunningNode: Sendable {
         let nodeUsers = NodeUsers(
             files: usersInFiles, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, awaitsProtection: awaitsProtection,
             directory: directory, passwordGuard: passwordGuard, protection: protection, runtime, log: log)
-        watching = Self.watch(access, since: clusterFileStamp, nodeUsers, requests, log)
+        accessFilesWatchTask = Self.watch(access, since: clusterFileStamp, nodeUsers, requests, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)
-        following = Task { await follower.run() }
-        polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
+        mapFollowerTask = Task { await follower.run() }
+        mapPollerTask = Task { [runtime] in
+            await MapTable(runtime).watch(beginningWith: configuration.firstMap, mapPolled: requests.mapPolled)
+        }
         guard control == nil else { return }
         // An embedded node has no `ProcessControl`. The map follower ends if the node must not serve, and the node then stops itself.
-        Task { [weak self, following] in
-            await following.value
+        Task { [weak self, mapFollowerTask] in
+            await mapFollowerTask.value
             await self?.stop()
         }
     }
 
     package static func check(loopCount: Int) throws(ExitFailure) {
-        let range = LoopPlacement.countRange
+        let range = LoopPlacement.allowedLoopCounts
         guard range.contains(loopCount) else {
             throw .usage("a node has \(range.lowerBound) to \(range.upperBound) event loops, not \(loopCount)")
         }
@@ -144,26 +148,28 @@ package final class RunningNode: Sendable {
     /// Hands leadership over, answers the requests in flight and closes the files. Later calls do nothing.
     package func stop() async {
         guard !isStopped.exchange(true, ordering: .relaxed) else { return }
-        storage.checks.interrupt()
-        watching.cancel()
-        polling.cancel()
+        storage.closedReplicas.interrupt()
+        accessFilesWatchTask.cancel()
+        mapPollerTask.cancel()
         requests.finish()
-        await following.value
+        await mapFollowerTask.value
         if await !runtime.stop() { log.warning("stopping took too long: the node exits without waiting") }
         storage.close()
         log.notice("stopped")
     }
 
     /// Watches the certificates and the users, until the returned task is cancelled.
-    private static func watch(_ access: AccessFiles, since stamp: FileStamp, _ users: NodeUsers, _ requests: NodeRequests, _ log: Logger)
+    private static func watch(
+        _ access: AccessFiles, since stamp: FileStamp, _ users: NodeUsers, _ requests: MapFollowerQueue, _ log: Logger
+    )
         -> Task<Void, Never>
     {
         Task {
-            async let _: Void? = access.encryption.map { CertificateWatch($0, log: log) }?.run()
+            async let _: Void? = access.encryption.map { CertificateMonitor($0, log: log) }?.run()
             async let _: Void = users.watch()
             await access.watch(since: stamp) { change in
                 switch change {
-                case .clusterFile(let areNeeded): await users.noteClusterFile(needsClientCertificates: areNeeded)
+                case .clusterFile(let areNeeded): await users.recordCertificateRequirement(needsClientCertificates: areNeeded)
                 case .users(let files, let needsClientCertificates, let warnings):
                     for warning in warnings { log.warning("\(warning)") }
                     do throws(ExitFailure) {

@@ -11,18 +11,18 @@ import Foundation
 /// A failure is only a warning, since some volumes have no permissions.
 package enum SecretFiles {
     /// Restricts the files that an earlier release or a copy left readable in a node's directory. Returns the warnings.
-    static func protectAll(in directory: String, socket: UnixSocket?) -> [String] {
+    static func restrictPermissions(in directory: String, socket: UnixSocket?) -> [String] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let roots: [String] =
-            [directory] + names.filter { $0.hasPrefix(NodeRecovery.formerPrefix) }.map { "\(directory)/\($0)" }
-            + ReplicaPaths.setAside(in: directory)
-        return roots.flatMap { ["\($0)/\(ReplicaPaths.mapFolder)", NodeUsers.path($0)] }.compactMap(protect)
-            + protectClusterFile(at: "\(directory)/cluster.yaml") + protectData(in: directory, names: names, socket: socket)
+            [directory] + names.filter { $0.hasPrefix(NodeRecovery.oldFilesFolderPrefix) }.map { "\(directory)/\($0)" }
+            + ReplicaPaths.quarantinedFolders(in: directory)
+        return roots.flatMap { ["\($0)/\(ReplicaPaths.mapFolder)", NodeUsers.path($0)] }.compactMap(restrictToOwner)
+            + protectClusterFile(at: "\(directory)/cluster.yaml") + restrictDataPermissions(in: directory, names: names, socket: socket)
     }
 
     /// Restricts the node's data, but not the operator's own files. The directory stays traversable if it holds a socket for other users.
-    private static func protectData(in directory: String, names: [String], socket: UnixSocket?) -> [String] {
-        let prefixes = [ClusterDescription.mapName, NodeRecovery.formerPrefix, ReplicaPaths.setAsidePrefix]
+    private static func restrictDataPermissions(in directory: String, names: [String], socket: UnixSocket?) -> [String] {
+        let prefixes = [ClusterDescription.mapName, NodeRecovery.oldFilesFolderPrefix, ReplicaPaths.quarantineFolderPrefix]
         let own = names.filter { name in prefixes.contains(where: name.hasPrefix) || ReplicaPaths.isReplica("\(directory)/\(name)") }
         let hasPublicSocket = socket.map { $0.mode & 0o007 != 0 && $0.path.hasPrefix(URL(fileURLWithPath: directory).path + "/") } ?? false
         // This may fail, since another user may own the volume. Restricting the contents is enough then.
@@ -32,11 +32,11 @@ package enum SecretFiles {
 
     /// Protects a cluster file and its former version, if they have secrets. Returns the warnings.
     package static func protectClusterFile(at path: String) -> [String] {
-        [path, path + ".former"].filter { (try? ParsedFile(path: $0))?.hasSecrets == true }.compactMap(protect)
+        [path, path + ".former"].filter { (try? ParsedFile(path: $0))?.hasSecrets == true }.compactMap(restrictToOwner)
     }
 
     /// Restricts a file or a directory to its owner, if it exists. Returns a warning if that fails.
-    private static func protect(_ path: String) -> String? {
+    private static func restrictToOwner(_ path: String) -> String? {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & 0o077 != 0, chmod(path, status.st_mode & 0o7700) != 0 else { return nil }
         return "\(OutputFile.failure("protect", path)); other users may read password hashes there, so run chmod go= on it"

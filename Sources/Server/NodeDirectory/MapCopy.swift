@@ -23,7 +23,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
         let path = path(directory)
         guard FileLookup.mayExist(path) else { return nil }
         guard let data = FileManager.default.contents(atPath: path) else { throw OutputFile.failure("read", path) }
-        guard CheckedJSON.isIntact(data),
+        guard ChecksummedJSON.isIntact(data),
             let copy = try? JSONDecoder().decode(MapCopy.self, from: data)
         else {
             throw .inputOutput(
@@ -36,7 +36,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
     /// Stores the copy durably. The caller must hold the directory's lock.
     package func write(_ directory: String) throws(ExitFailure) {
         let file = try OutputFile(Self.path(directory))
-        try file.write(Array((CheckedJSON.adding(to: JSONText.of(self)) + "\n").utf8))
+        try file.write(Array((ChecksummedJSON.adding(to: JSONText.of(self)) + "\n").utf8))
         try file.finish()
     }
 }

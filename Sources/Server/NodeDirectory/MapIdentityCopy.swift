@@ -5,9 +5,9 @@ import DecreeSharding
 package enum MapIdentityCopy: Hashable, Sendable {
     case known(UInt64)
     /// The directory was restored. Its cluster is a new one, and must not take the identity of a former node that still runs.
-    case awaitsNew
+    case needsNewIdentity
 
-    private static let awaitsNewText: String = "new"
+    private static let needsNewIdentityText: String = "new"
 
     private static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/identity" }
 
@@ -15,14 +15,14 @@ package enum MapIdentityCopy: Hashable, Sendable {
     package static func read(_ directory: String) -> MapIdentityCopy? {
         let words = (try? FileText.read(path(directory)))?.split(whereSeparator: \.isWhitespace) ?? []
         guard words.count == 2, words[0] == words[1] else { return nil }
-        return words[0] == awaitsNewText ? .awaitsNew : UInt64(words[0], radix: 16).map(Self.known)
+        return words[0] == needsNewIdentityText ? .needsNewIdentity : UInt64(words[0], radix: 16).map(Self.known)
     }
 
     package var number: UInt64? { if case .known(let number) = self { number } else { nil } }
 
     /// Stores the copy durably. The caller must hold the directory's lock.
     package func write(_ directory: String) throws(ExitFailure) {
-        let word = number.map { String($0, radix: 16) } ?? Self.awaitsNewText
+        let word = number.map { String($0, radix: 16) } ?? Self.needsNewIdentityText
         try OutputFile.write("\(word) \(word)\n", to: Self.path(directory))
     }
 }

@@ -28,7 +28,9 @@ package struct RangeCheck {
             guard let stored = shards[shard.id] ?? nil else { continue }
             if let text = contradiction(of: shard, stored.keyTransfers) { throw StorageError(.foreign, text) }
             let isAwaiting = shard.source != nil && stored.keyTransfers.incoming == nil
-            if let text = try isAwaiting ? keyBeforeSplit(of: shard, stored) : keyOutOfRange(of: shard, stored) { warnings.append(text) }
+            if let text = try isAwaiting ? checkEmptyBeforeSplit(of: shard, stored) : checkKeysAreInRange(of: shard, stored) {
+                warnings.append(text)
+            }
         }
         return warnings
     }
@@ -66,7 +68,7 @@ package struct RangeCheck {
         }
         guard let own = transfers.incoming else { return nil }
         let firstKey = cluster.history.firstKey(of: shard)
-        switch (own.isFirstRange, own.stage >= .handedOver) {
+        switch (own.isInitialRange, own.stage >= .handedOver) {
         case (true, true) where shard.source != nil:
             return
                 "\(shard.name) has had its keys from the start, and can't get them from another shard: remove its from: in the cluster file"
@@ -88,7 +90,7 @@ package struct RangeCheck {
     private func hasOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
         guard let own = transfers.incoming else { return shard.source == nil }
         // Accept any keys for an initial range, which may have been narrowed since the transfer.
-        return own.stage >= .handedOver && (own.isFirstRange || transfers.hasReceived(keys))
+        return own.stage >= .handedOver && (own.isInitialRange || transfers.hasReceived(keys))
     }
 
     private func rangeMismatchMessage(of shard: ShardDescription, than keys: KeyBounds) -> String {
@@ -97,7 +99,7 @@ package struct RangeCheck {
             "a split has given \(shard.name) the keys '\(text)', and the cluster file says '\(shard.keys.text)': restore its former range"
     }
 
-    private func keyOutOfRange(of shard: ShardDescription, _ stored: StoredKeyLookup) throws(StorageError) -> String? {
+    private func checkKeysAreInRange(of shard: ShardDescription, _ stored: StoredKeyLookup) throws(StorageError) -> String? {
         var hidden = stored.keyTransfers.servedRanges
         for stretch in stretches where stretch.holders.contains(shard.id) {
             hidden = hidden.flatMap { $0.subtracting(KeyBounds(stretch.keys)) }
@@ -115,7 +117,7 @@ package struct RangeCheck {
         throw StorageError(.foreign, "\(fact): give \(shard.name) its former range again\(split)")
     }
 
-    private func keyBeforeSplit(of shard: ShardDescription, _ stored: StoredKeyLookup) throws(StorageError) -> String? {
+    private func checkEmptyBeforeSplit(of shard: ShardDescription, _ stored: StoredKeyLookup) throws(StorageError) -> String? {
         guard let key = try stored.anyTableKey(in: [.all]) else { return nil }
         let fact =
             "\(shard.name) has keys of its own, such as \(KeyText.quoted(Database.name(of: key))), so it can't get any from another shard"

@@ -9,17 +9,19 @@ package enum ReplicaPaths {
     /// The folder of the map's replica. It is one level deeper than the shards, so that no program or script mistakes it for a shard.
     package static let mapFolder = ClusterDescription.mapName + "/replica"
 
-    package static let setAsidePrefix = "set-aside."
+    package static let quarantineFolderPrefix = "set-aside."
     /// The folder that holds a recovery's new replicas, until they have replaced the old ones.
-    package static let readyRecoveryFolder = "recovery.ready"
+    package static let committedRecoveryFolder = "recovery.ready"
 
     /// Whether the directory may have replicas from both before and after a recovery.
-    package static func hasUnfinishedRecovery(_ directory: String) -> Bool { FileLookup.mayExist("\(directory)/\(readyRecoveryFolder)") }
+    package static func hasUnfinishedRecovery(_ directory: String) -> Bool {
+        FileLookup.mayExist("\(directory)/\(committedRecoveryFolder)")
+    }
 
     /// The folders that hold quarantined replicas, oldest first. Each is laid out like a node's directory.
-    package static func setAside(in directory: String) -> [String] {
+    package static func quarantinedFolders(in directory: String) -> [String] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-        return names.filter { $0.hasPrefix(setAsidePrefix) }.sorted().map { "\(directory)/\($0)" }
+        return names.filter { $0.hasPrefix(quarantineFolderPrefix) }.sorted().map { "\(directory)/\($0)" }
     }
 
     /// The paths of all replicas, sorted. This includes replicas that lost their ledger.
@@ -27,13 +29,13 @@ package enum ReplicaPaths {
         let names: [String]
         do { names = try FileLookup.names(in: directory) } catch { throw ExitFailure(error) }
         guard FileLookup.mayExist(directory + "/") else { throw .inputOutput("can't read \(directory): is it there, and a directory?") }
-        // Other folders that can't be read, such as `lost+found`, are not the node's.
+        // Other folders that can't be read, such as `lostShardNames+found`, are not the node's.
         let isNode = names.contains("LOCK") || names.contains(ClusterDescription.mapName)
         let paths = names.filter { name in
             (try? hasReplicaFiles("\(directory)/\(name)")) ?? (isNode && !name.contains(".") && name != "lost+found")
         }.map { "\(directory)/\($0)" }
         guard !paths.isEmpty else {
-            if let missing = HeldReplicas(in: directory).lost(by: nil).first {
+            if let missing = ReplicaMembershipMarkers(in: directory).lostShardNames(by: nil).first {
                 throw .inputOutput(
                     "\(directory)/\(missing) is missing or empty, and has held a replica: put it back, or use another node or a backup")
             }

@@ -17,7 +17,7 @@ package struct UsersVersion: Sendable {
     package func record(_ version: Int) throws(ExitFailure) { try OutputFile.write("\(version)\n", to: path) }
 
     /// Throws if the recorded version is above `version`. A file without a number is ignored.
-    package func requireReached(by version: Int) throws(ExitFailure) {
+    package func checkNotNewer(by version: Int) throws(ExitFailure) {
         guard FileLookup.mayExist(path), let recorded = (try? FileText.read(path)).flatMap({ Int($0.dropLast()) }), recorded > version
         else { return }
         throw .inputOutput(

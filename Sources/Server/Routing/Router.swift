@@ -28,13 +28,13 @@ package struct RouterClock {
 }
 
 /// Describes the whole node for `DECREE STATUS` and `INFO`. The router passes those requests on, since it knows only about shards.
-package protocol NodeDescriber: AnyObject {
+package protocol NodeStatusProvider: AnyObject {
     func statusJSON(completion: @escaping (String) -> Void)
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
     func resetStatistics()
 }
 
-extension NodeDescriber {
+extension NodeStatusProvider {
     package func resetStatistics() {}
 }
 
@@ -64,7 +64,7 @@ package final class Router: CommandService {
     package weak var nodeAdministrator: (any NodeAdministrator)?
     private var reportsKeyChanges = false
     private let random: () -> UInt64
-    private let nodeDescriber: any NodeDescriber
+    private let nodeStatusProvider: any NodeStatusProvider
     private let crossShardPort: any CrossShardPort
     /// Runs the commands whose keys lie in several shards.
     private lazy var coordinator = Coordinator(self, commandRunner: crossShardPort, clock: clock, coordinatorID: random())
@@ -74,12 +74,13 @@ package final class Router: CommandService {
     private static let atomicFlushShardsMax: Int = 64
 
     package init(
-        cluster: ClusterDescription, shards: [any CommandExecutor], nodeDescriber: any NodeDescriber, random: @escaping () -> UInt64,
+        cluster: ClusterDescription, shards: [any CommandExecutor], nodeStatusProvider: any NodeStatusProvider,
+        random: @escaping () -> UInt64,
         clock: RouterClock, crossShardPort: any CrossShardPort
     ) {
         self.cluster = cluster
         keyToShardMap = cluster.keyOwners
-        self.nodeDescriber = nodeDescriber
+        self.nodeStatusProvider = nodeStatusProvider
         self.random = random
         self.clock = clock
         self.crossShardPort = crossShardPort
@@ -173,7 +174,7 @@ package final class Router: CommandService {
                 executeInShard(.query(query), at: step.shardOrdinal, isLocal: isLocal, connection: connection, completion: completion)
             }
             ScanPageReader(
-                requestedKeyCount: count, begunAt: clock.now(), now: clock.now, cluster: { self.cluster }, scanShard: read,
+                requestedKeyCount: count, startedAt: clock.now(), now: clock.now, cluster: { self.cluster }, scanShard: read,
                 completion: completion
             )
             .fillPage(from: cursor)
@@ -230,7 +231,7 @@ package final class Router: CommandService {
     package var shardCount: Int { cluster.shards.count }
     package private(set) var guaranteedFollowerAckCount = 0
 
-    package func statusJSON(completion: @escaping (String) -> Void) { nodeDescriber.statusJSON(completion: completion) }
+    package func statusJSON(completion: @escaping (String) -> Void) { nodeStatusProvider.statusJSON(completion: completion) }
 
     package func setKeyChangeReporting(_ isWanted: Bool) {
         guard isWanted != reportsKeyChanges else { return }
@@ -239,10 +240,10 @@ package final class Router: CommandService {
     }
 
     package func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
-        nodeDescriber.info(completion: completion)
+        nodeStatusProvider.info(completion: completion)
     }
 
-    package func resetStatistics() { nodeDescriber.resetStatistics() }
+    package func resetStatistics() { nodeStatusProvider.resetStatistics() }
 
     private func route(_ command: Command, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) -> Int?
     {
@@ -315,7 +316,7 @@ package final class Router: CommandService {
         _ command: Command, _ keys: [Key], _ ordinals: [Int], isLocal: Bool, _ connection: ConnectionID,
         completion: @escaping (ServiceReply) -> Void
     ) {
-        if case .query(.script) = command { return completion(.outcome(ScriptRead.needsEntry)) }
+        if case .query(.script) = command { return completion(.outcome(ScriptRead.needsLogEntry)) }
         let executors = keyRangeExecutors
         if let wait = MultiShardBlockingWait(command, ordinals: ordinals) {
             return wait.execute(at: executors, clock: clock, completion: completion)
@@ -401,7 +402,7 @@ extension Command {
 
 extension ServiceFailure {
     static func noShard(_ key: Key, in cluster: ClusterDescription) -> ServiceFailure {
-        .noShardForKey(cluster.textForUnowned(Database.name(of: key)))
+        .noShardForKey(cluster.unownedKeyMessage(Database.name(of: key)))
     }
 }
 
@@ -411,7 +412,7 @@ extension Router {
 
     /// Adds up the `INFO keyspace` statistics of all shards. It reads this node's own replicas where it has any.
     private func sumKeyspaceStatistics(completion: @escaping Completion) {
-        checkLocalReplicasKnowAllMoves { [self] isLocal in
+        checkKeyMovesAppliedLocally { [self] isLocal in
             keyCounter(.keyCounts, isLocal: isLocal, isExact: true, .nodeInternal, failure: completion) { counts in
                 completion(.outcome(counts.compactMap(\.self).reduce(into: KeyCounts()) { $0.add($1) }.outcome))
             }
@@ -421,7 +422,7 @@ extension Router {
 
     /// Tells `then` whether this node's replicas of the source and the destination have both applied the end of every split and merge. They
     /// apply their logs independently, so until then both or neither may count a key.
-    private func checkLocalReplicasKnowAllMoves(then: @escaping (Bool) -> Void) {
+    private func checkKeyMovesAppliedLocally(then: @escaping (Bool) -> Void) {
         var receivers: [ShardID: Set<UInt32>] = [:]
         for shard in cluster.shards where !shard.isSplitCancelled {
             if let source = shard.source { receivers[source, default: []].insert(shard.id.rawValue) }
@@ -466,11 +467,12 @@ extension Router {
     private func keyCounter(
         _ query: Query, isLocal: Bool, isExact: Bool, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([KeyCounts?]) -> Void
-    ) -> KeyCounter {
-        KeyCounter(
+    ) -> ClusterKeyCounter {
+        ClusterKeyCounter(
             query: query, deadline: isExact ? clock.now() + keyHandOverTimeout : nil, clock: clock, shards: { self.cluster.shards },
             shardsInKeyMoveOrder: { self.keyRoutes.shardOrdinalsInKeyMoveOrder(of: self.cluster, isLocal: isLocal) },
-            ask: { self.executeInShard(.query($0), at: $1, isLocal: isLocal, connection: connection, completion: $2) }, failure: failure,
+            queryShard: { self.executeInShard(.query($0), at: $1, isLocal: isLocal, connection: connection, completion: $2) },
+            failure: failure,
             success: success)
     }
 

@@ -5,23 +5,23 @@ package struct ClusterDiagnosis {
     /// A symptom of one replica or shard. Equal symptoms have the same cause.
     private enum Symptom: Hashable {
         case bootstrapping(awaited: [String])
-        case cannotBegin(String)
-        case twoOrigins
+        case cannotBootstrap(String)
+        case restoredFromDifferentBackups
         case noLeader
-        case twoHistories(nodes: [[String]])
+        case divergedHistories(nodes: [[String]])
         case diskFull
         case hungDisks(nodes: [String])
         case dispute(nodes: [String])
         case olderCopy(node: Int, String)
-        case spare(node: Int)
-        case lost(node: Int)
+        case unusedReplica(node: Int)
+        case lostReplica(node: Int)
         case stall(node: Int, String, stopsShard: Bool)
         case longReader(node: Int, String)
         case stuckTable(node: Int, stopsShard: Bool)
         case fetching(node: Int, isLed: Bool)
         case checkingTable(node: Int, progress: String?, stopsShard: Bool)
         case stoppedByDamage(node: Int, reason: String)
-        case noTable
+        case noIntactTable
         case unknownRange
         /// `stage` is the stage of the move, as the source's leader reports it.
         case unservedKeys(source: String, stage: String?)
@@ -32,9 +32,9 @@ package struct ClusterDiagnosis {
     private var symptoms: [Symptom] = []
     private var shardsBySymptom: [Symptom: [String]] = [:]
     /// The shards that have lost most of their voters.
-    package private(set) var withoutMajority: [String] = []
-    /// The lost voters of the shards in `withoutMajority`.
-    private var missing: Set<String> = []
+    package private(set) var shardsWithoutMajority: [String] = []
+    /// The lost voters of the shards in `shardsWithoutMajority`.
+    private var missingVoters: Set<String> = []
     /// Whether a shard has two histories. Nodes then refuse each other and have different maps, which is not reported separately.
     private var hasTwoHistories: Bool = false
 
@@ -44,14 +44,14 @@ package struct ClusterDiagnosis {
 
     package init(_ status: ClusterStatus) {
         self.status = status
-        for (ordinal, name) in status.shardNames.enumerated() { examine(name, status.row(ordinal)) }
+        for (ordinal, name) in status.shardNames.enumerated() { collectSymptoms(name, status.row(ordinal)) }
     }
 
     /// All findings, most severe first. `downSince` has the time at which each unreachable node stopped answering. Without it, every node
     /// without a status counts as down.
     package func findings(downSince: [String: String]?) -> [ClusterFinding] {
         let silent = status.nodes.filter { $0.status == nil }.map { finding(ofSilent: $0, downSince) }
-        return (silent + symptoms.map(finding) + others).worstFirst.causeFirst(lostMajority)
+        return (silent + symptoms.map(finding) + otherFindings).worstFirst.prependingRootCause(lostMajorityFinding)
     }
 
     /// The findings for `decree status`, which prints its own lines for unreachable nodes, tables that differ, and older copies.
@@ -62,29 +62,30 @@ package struct ClusterDiagnosis {
             default: true
             }
         }
-        return (shown.map(finding) + others).worstFirst.causeFirst(lostMajority)
+        return (shown.map(finding) + otherFindings).worstFirst.prependingRootCause(lostMajorityFinding)
     }
 
-    private var others: [ClusterFinding] {
+    private var otherFindings: [ClusterFinding] {
         if hasTwoHistories { return [] }
-        return status.nodes.flatMap(findings) + status.findingsOfChanges(hasMajorities: withoutMajority.isEmpty) + waitingTransactions
-            + status.clockFindings + status.shortageFindings + status.lagFindings + LeadershipFindings(status).all
+        return status.nodes.flatMap(findings) + status.mapChangeFindings(hasMajorities: shardsWithoutMajority.isEmpty)
+            + stuckTransactionFindings
+            + status.clockFindings + status.snapshotSpaceFindings + status.lagFindings + LeadershipFindings(status).all
     }
 
     // MARK: Shards
 
-    private mutating func examine(_ name: String, _ row: ClusterStatus) {
-        func note(_ symptom: Symptom) {
+    private mutating func collectSymptoms(_ name: String, _ row: ClusterStatus) {
+        func recordSymptom(_ symptom: Symptom) {
             if shardsBySymptom[symptom] == nil { symptoms.append(symptom) }
             shardsBySymptom[symptom, default: []].append(name)
         }
         let all: [(node: Int, replica: StatusDocument.Shard)] = row.nodes.enumerated().compactMap { index, node in
             node.status?.shards.first.flatMap { $0.hasReplica ? (index, $0) : nil }
         }
-        let histories = row.histories(of: name)
-        guard histories.count < 2 else {
+        let nodesGroupedByHistory = row.nodesGroupedByHistory(of: name)
+        guard nodesGroupedByHistory.count < 2 else {
             hasTwoHistories = true
-            return note(.twoHistories(nodes: histories))
+            return recordSymptom(.divergedHistories(nodes: nodesGroupedByHistory))
         }
         let leader = all.first { $0.replica.role == "leader" }?.replica
         // The replicas that answered may follow a leader that did not answer this request.
@@ -93,7 +94,7 @@ package struct ClusterDiagnosis {
             || all.contains { node, replica in
                 row.nodes[node].status?.peers.contains { $0.node == replica.leader && $0.path != "down" && !row.answers($0.node) } ?? false
             }
-        let voters = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.newestShards.first?.nodes ?? []
+        let voters = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.shardsOfNewestMap.first?.nodes ?? []
         // Don't count a replica that is checking its table as absent, since it comes back by itself.
         let checking = row.nodes.filter { $0.status?.shards.first?.isCheckingTable == true }.map(\.name)
         let absent: [String] = voters.filter {
@@ -109,69 +110,71 @@ package struct ClusterDiagnosis {
             let strangers = voters.filter { row.replica(of: name, on: $0)?.role == "stranger" }
             let isHalfLost = !strangers.isEmpty && strangers.count * 2 >= voters.count && row.nodes.allSatisfy { $0.status != nil }
             let blocker = all.lazy.compactMap(\.replica.bootstrapObstacle).first
-            if let reason = blocker ?? (isHalfLost ? NoticeText.lostFirstMembers(strangers) : nil) { return note(.cannotBegin(reason)) }
-            note(differs ? .twoOrigins : .bootstrapping(awaited: waiting.replica.waitingFor))
+            if let reason = blocker ?? (isHalfLost ? NoticeText.lostFoundingMembersText(strangers) : nil) {
+                return recordSymptom(.cannotBootstrap(reason))
+            }
+            recordSymptom(differs ? .restoredFromDifferentBackups : .bootstrapping(awaited: waiting.replica.waitingFor))
         } else if isLost {
-            withoutMajority.append(name)
-            missing.formUnion(absent)
+            shardsWithoutMajority.append(name)
+            missingVoters.formUnion(absent)
         } else if !hung.isEmpty, (hung.count + absent.count) * 2 >= voters.count {
-            note(.hungDisks(nodes: hung))
+            recordSymptom(.hungDisks(nodes: hung))
         } else if !isLed, absent.isEmpty, checking.isEmpty, Self.allAwaitSnapshots(all.map(\.replica)) {
-            return note(.noTable)
+            return recordSymptom(.noIntactTable)
         } else if !isLed, !isStalled, checking.isEmpty, !hasOnlyStoppedVoters {
-            note(.noLeader)
+            recordSymptom(.noLeader)
         }
         for (index, node) in row.nodes.enumerated() where node.status?.shards.first?.hasReplica == false {
             if let reason = node.status?.shards.first?.stoppedByDamage {
-                note(.stoppedByDamage(node: index, reason: reason))
+                recordSymptom(.stoppedByDamage(node: index, reason: reason))
             } else if node.status?.shards.first?.isCheckingTable == true {
-                note(.checkingTable(node: index, progress: node.status?.shards.first?.checkProgress, stopsShard: !isLed))
+                recordSymptom(.checkingTable(node: index, progress: node.status?.shards.first?.checkProgress, stopsShard: !isLed))
             } else if leader?.voters.contains(node.name) == true {
-                note(.lost(node: index))
+                recordSymptom(.lostReplica(node: index))
             }
         }
         if leader?.rangeWaitMilliseconds ?? 0 > Self.usualRangeWaitMilliseconds {
-            note(.unknownRange)
+            recordSymptom(.unknownRange)
         } else if let source = leader?.awaitsKeysFrom {
             let moves = status.leader(of: source).flatMap { status.replica(of: source, on: $0)?.keyMoves }
-            note(.unservedKeys(source: source, stage: moves?.first { $0.shard == name }?.stage))
+            recordSymptom(.unservedKeys(source: source, stage: moves?.first { $0.shard == name }?.stage))
         }
-        if leader?.hasRoom == false { note(.diskFull) }
-        if let dispute = row.dispute(in: name) { note(.dispute(nodes: dispute.tables.map(\.node))) }
+        if leader?.hasRoom == false { recordSymptom(.diskFull) }
+        if let dispute = row.dispute(in: name) { recordSymptom(.dispute(nodes: dispute.tables.map(\.node))) }
         for (node, replica) in all {
-            if let stall = replica.stall { note(.stall(node: node, stall, stopsShard: !isLed || replica.role == "leader")) }
-            if let reader = replica.longReader, replica.stall == nil { note(.longReader(node: node, reader)) }
-            if replica.isTableStuck { note(.stuckTable(node: node, stopsShard: !isLed || replica.role == "leader")) }
+            if let stall = replica.stall { recordSymptom(.stall(node: node, stall, stopsShard: !isLed || replica.role == "leader")) }
+            if let reader = replica.longReader, replica.stall == nil { recordSymptom(.longReader(node: node, reader)) }
+            if replica.isTableStuck { recordSymptom(.stuckTable(node: node, stopsShard: !isLed || replica.role == "leader")) }
             // Skip the advice to replace a replica if the majority is lost, since a replacement needs one.
             guard !isLost else { continue }
             if let text = replica.olderCopy {
-                note(.olderCopy(node: node, text))
+                recordSymptom(.olderCopy(node: node, text))
             } else if replica.role == "stranger" {
-                note(row.isMember(row.nodes[node].name, name) ? .lost(node: node) : .spare(node: node))
+                recordSymptom(row.isMember(row.nodes[node].name, name) ? .lostReplica(node: node) : .unusedReplica(node: node))
             } else if leader?.hasLostMember(on: row.nodes[node].name, to: replica) == true {
-                note(.lost(node: node))
+                recordSymptom(.lostReplica(node: node))
             } else if replica.fetching != nil, all.allSatisfy({ $0.replica.snapshotLacks == nil }) {
-                note(.fetching(node: node, isLed: isLed))
+                recordSymptom(.fetching(node: node, isLed: isLed))
             }
         }
     }
 
-    private var lostMajority: ClusterFinding? {
-        guard !withoutMajority.isEmpty else { return nil }
-        let nodes = status.nodes.filter { missing.contains($0.name) }
+    private var lostMajorityFinding: ClusterFinding? {
+        guard !shardsWithoutMajority.isEmpty else { return nil }
+        let nodes = status.nodes.filter { missingVoters.contains($0.name) }
         let down = nodes.filter { $0.status == nil }.map(\.name)
         let empty = nodes.filter { $0.status != nil }.map(\.name)
         let causes: [String?] = [
             down.isEmpty ? nil : "\(NameList.text(down)) \(down.count == 1 ? "does" : "do") not answer",
             empty.isEmpty ? nil : "\(NameList.text(empty)) \(empty.count == 1 ? "has lost its" : "have lost their") replicas",
         ]
-        let count = withoutMajority.count
+        let count = shardsWithoutMajority.count
         let total = status.shardNames.count
         let effect: String =
             count == 1
-            ? "\(withoutMajority[0]) has no leader: its commands wait"
-            : "\(count) of \(total) shards have no leader, and their commands wait: \(NameList.text(withoutMajority))"
-        let survivor = status.nodes.first { $0.status != nil && !missing.contains($0.name) }?.client ?? "HOST:PORT"
+            ? "\(shardsWithoutMajority[0]) has no leader: its commands wait"
+            : "\(count) of \(total) shards have no leader, and their commands wait: \(NameList.text(shardsWithoutMajority))"
+        let survivor = status.nodes.first { $0.status != nil && !missingVoters.contains($0.name) }?.client ?? "HOST:PORT"
         return ClusterFinding(
             weight: .failure, text: "\(causes.compactMap(\.self).joined(separator: ", and ")), so \(effect).",
             advice: "More than half of a shard's nodes have to run with their directories, and to reach each other. "
@@ -193,17 +196,17 @@ package struct ClusterDiagnosis {
                     "\(names) \(verb("do")) not serve yet: \(isOne ? "it waits" : "they wait") for \(awaited.joined(separator: ", ")).",
                     "Start all nodes: a new cluster begins once they have reached each other."
                 )
-            case .cannotBegin(let reason):
+            case .cannotBootstrap(let reason):
                 (
                     .failure, "\(names) can't begin: \(reason).",
                     Self.rebootstrapAdvice(isOfAll: shardsBySymptom[symptom]?.count == status.shardNames.count)
                 )
-            case .twoOrigins:
+            case .restoredFromDifferentBackups:
                 (
                     .failure, "\(names) can't begin: \(its) nodes were not all restored from the same backup.",
                     "Stop the nodes, and restore the same backup into a new directory for each. Keep the present ones until the cluster serves."
                 )
-            case .noTable:
+            case .noIntactTable:
                 (
                     .failure, "\(names) \(has) no sound table: each replica waits for a snapshot from another.",
                     "Restore a backup, or stop all nodes and run decree restore --salvage with a --from for each node's directory, "
@@ -239,7 +242,7 @@ package struct ClusterDiagnosis {
                     .failure, "\(names) \(has) no leader: \(its) commands wait.",
                     "More than half of \(its) nodes have to reach each other, and one with keys must not be too far behind the witnesses."
                 )
-            case .twoHistories(let nodes):
+            case .divergedHistories(let nodes):
                 (
                     .failure,
                     "\(names): \(nodes.map { NameList.text($0) }.joined(separator: " on one side, and ")) on the other, are two clusters.",
@@ -267,12 +270,12 @@ package struct ClusterDiagnosis {
                     .warning, "\(name(node)), \(names): \(isOne ? "this" : "these") \(replica) \(verb("do")) not vote.",
                     "What to do: \(text)."
                 )
-            case .spare(let node):
+            case .unusedReplica(let node):
                 (
                     .warning, "\(name(node)) has \(isOne ? "a " : "")\(replica) of \(names) that the group does not use.",
                     "Run decree apply: it makes a replica a member if the cluster file says so, and removes it otherwise."
                 )
-            case .lost(let node):
+            case .lostReplica(let node):
                 (
                     .warning, "\(name(node)) has lost its \(replica) of \(names), which \(verb("do")) not vote any more.",
                     status.replacementAdvice(for: status.nodes[node])
@@ -338,7 +341,7 @@ package struct ClusterDiagnosis {
     }
 
     /// Findings about transactions that wait for a decision. Only the first `waitingShardsMax` shards are described in detail.
-    private var waitingTransactions: [ClusterFinding] {
+    private var stuckTransactionFindings: [ClusterFinding] {
         let leaders: [StatusDocument.Shard] = status.nodes.flatMap { $0.status?.shards ?? [] }.filter {
             $0.role == "leader" && $0.undecided?.first?.ageSeconds ?? 0 >= 2
         }
@@ -389,7 +392,7 @@ package struct ClusterDiagnosis {
                     advice: "Free space there. Deletes are still accepted; writes resume once there is space."))
         }
         if let disk = ClusterFinding.slowDisk(of: Self.name(of: node), document) { findings.append(disk) }
-        if let clients = ClusterFinding.manyClients(at: Self.name(of: node), document) { findings.append(clients) }
+        if let clients = ClusterFinding.nearClientLimit(at: Self.name(of: node), document) { findings.append(clients) }
         for peer in document.peers where status.answers(peer.node) {
             let way = status.text(peer)
             guard way.contains(", no ") || peer.path == "down" else { continue }
@@ -414,5 +417,5 @@ package struct ClusterDiagnosis {
 }
 
 extension [ClusterFinding] {
-    fileprivate func causeFirst(_ cause: ClusterFinding?) -> [ClusterFinding] { (cause.map { [$0] } ?? []) + self }
+    fileprivate func prependingRootCause(_ cause: ClusterFinding?) -> [ClusterFinding] { (cause.map { [$0] } ?? []) + self }
 }

@@ -27,7 +27,7 @@ extension [ClusterFinding] {
 
 extension ClusterFinding {
     /// The latency from which commands count as slow. A second is long even between continents.
-    private static let slowMilliseconds = 1000.0
+    private static let slowLatencyMilliseconds = 1000.0
 
     /// A finding that the node's disk is slow or hangs. Nil if it is healthy.
     static func slowDisk(of node: String, _ status: StatusDocument) -> ClusterFinding? {
@@ -42,7 +42,7 @@ extension ClusterFinding {
     }
 
     /// A finding that the node has reached 90 % of its client limit. Nil if it has not.
-    static func manyClients(at node: String, _ status: StatusDocument) -> ClusterFinding? {
+    static func nearClientLimit(at node: String, _ status: StatusDocument) -> ClusterFinding? {
         guard let limit = status.clientsMax, status.clients >= limit - limit / 10 else { return nil }
         // `clients` may exceed the limit, since it includes tools that connected beyond it.
         return ClusterFinding(
@@ -52,7 +52,7 @@ extension ClusterFinding {
 
     /// A finding about slow commands, given each datacenter's 99th percentile of latency. Nil if they are fast enough.
     package static func slowCommands(_ traffic: [(datacenter: String, p99Milliseconds: Double?)]) -> ClusterFinding? {
-        let slow = traffic.filter { ($0.p99Milliseconds ?? 0) >= slowMilliseconds }
+        let slow = traffic.filter { ($0.p99Milliseconds ?? 0) >= slowLatencyMilliseconds }
         guard !slow.isEmpty else { return nil }
         return ClusterFinding(
             weight: .warning, text: "Some commands take a second or longer in \(slow.map(\.datacenter).joined(separator: ", ")).",

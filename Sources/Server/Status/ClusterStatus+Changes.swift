@@ -4,7 +4,7 @@ import DecreeReplica
 /// The map, and the changes in progress.
 extension ClusterStatus {
     /// The status with the map as one more shard, for code that treats all groups alike. A map that is not bootstrapped yet is left out.
-    package var withMap: ClusterStatus {
+    package var includingMapAsShard: ClusterStatus {
         guard nodes.contains(where: { $0.status?.map?.replica?.configuration ?? 0 > 0 }) else { return self }
         var status = self
         for index in nodes.indices {
@@ -24,10 +24,12 @@ extension ClusterStatus {
 
     /// Findings about the map and its changes. Without `hasMajorities`, the map's problems are left out, since they have the same cause as
     /// those of the shards.
-    func findingsOfChanges(hasMajorities: Bool) -> [ClusterFinding] {
+    func mapChangeFindings(hasMajorities: Bool) -> [ClusterFinding] {
         guard let map = newestMap else { return [] }
-        var steps = newestShards.indices.flatMap { row($0).steps }
-        if steps.count > Self.stepsShownMax { steps[Self.stepsShownMax...] = ["\(steps.count - Self.stepsShownMax) more"] }
+        var remainingSteps = shardsOfNewestMap.indices.flatMap { row($0).remainingSteps }
+        if remainingSteps.count > Self.stepsShownMax {
+            remainingSteps[Self.stepsShownMax...] = ["\(remainingSteps.count - Self.stepsShownMax) more"]
+        }
         var findings = hasMajorities ? nodes.compactMap { finding(of: $0, newestEpoch: map.epoch) } : []
         if map.isRecovered == true, nodes.count == 1 {
             findings.append(
@@ -38,7 +40,8 @@ extension ClusterStatus {
                 ))
         }
         let parts = [
-            map.change.map { "A change is in progress: \($0)." }, steps.isEmpty ? nil : "Still to do: \(steps.joined(separator: "; ")).",
+            map.change.map { "A change is in progress: \($0)." },
+            remainingSteps.isEmpty ? nil : "Still to do: \(remainingSteps.joined(separator: "; ")).",
         ].compactMap(\.self)
         if !parts.isEmpty {
             findings.append(.init(weight: .passing, text: parts.joined(separator: " "), advice: "Run decree apply, unless it is running."))
@@ -83,15 +86,15 @@ extension ClusterStatus {
     }
 
     /// The remaining steps of a change, for the single shard of a `row`.
-    private var steps: [String] {
+    private var remainingSteps: [String] {
         guard let name = shardNames.first, let leader = leader(of: name), let view = replica(of: name, on: leader) else { return [] }
-        var steps = (view.keyMoves ?? []).filter { !$0.isOver }.map {
+        var remainingSteps = (view.keyMoves ?? []).filter { !$0.isOver }.map {
             ($0.isMerge == true ? "\(name) is merged into \($0.shard)" : "\($0.shard) gets its keys from \(name)")
                 + ", \($0.copiedCount) copied"
         }
         if let wanted = view.nodes, let members = view.members, Set(wanted) != Set(members.filter(\.isVoter).map(\.node)) {
-            steps.append("\(name) moves from \(view.voters.joined(separator: ", ")) to \(wanted.joined(separator: ", "))")
+            remainingSteps.append("\(name) moves from \(view.voters.joined(separator: ", ")) to \(wanted.joined(separator: ", "))")
         }
-        return steps
+        return remainingSteps
     }
 }

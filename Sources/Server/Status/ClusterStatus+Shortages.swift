@@ -4,7 +4,7 @@ import DecreeSharding
 /// Finds disks that have no space for a snapshot.
 extension ClusterStatus {
     /// One clause for each node that lacks space for a snapshot of any of these shards. It names the largest shortfall.
-    package func shortages(of shards: [String]) -> [String] {
+    package func snapshotSpaceShortages(of shards: [String]) -> [String] {
         let names = Set<String>(shards)
         return nodes.compactMap { node in
             let short = node.status?.shards.filter { $0.snapshotLacks != nil && names.contains($0.name) } ?? []
@@ -15,9 +15,9 @@ extension ClusterStatus {
         }
     }
 
-    var shortageFindings: [ClusterFinding] {
-        let all = withMap
-        return all.shortages(of: all.shardNames).map {
+    var snapshotSpaceFindings: [ClusterFinding] {
+        let all = includingMapAsShard
+        return all.snapshotSpaceShortages(of: all.shardNames).map {
             ClusterFinding(
                 weight: .warning, text: $0 + ".",
                 advice: "Free space there. A waiting replica then catches up by itself. Rerun any failed backup.")

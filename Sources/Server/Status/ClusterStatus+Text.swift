@@ -5,7 +5,7 @@ extension ClusterStatus {
         guard let shard = node.status?.shards.first(where: { $0.name == name }), shard.hasReplica else {
             return [node.status == nil ? "down" : "no replica", "", "", ""]
         }
-        let lag = chosenMax(name) - min(shard.appliedUpTo, chosenMax(name))
+        let lag = highestChosenSlot(name) - min(shard.appliedUpTo, highestChosenSlot(name))
         let role =
             switch shard.role {
             case "leader": "★ leader" + (shard.isHandingOver ? ", hands over" : "")
@@ -26,9 +26,9 @@ extension ClusterStatus {
     }
 
     /// The shard's `reads`, unless that is the default. Where nodes disagree, the leader's setting counts.
-    package func readsLine(of shard: String) -> String? {
+    package func readModeText(of shard: String) -> String? {
         let view: StatusDocument.Shard? =
-            leader(of: shard).flatMap { replica(of: shard, on: $0) } ?? newestShards.first { $0.name == shard }
+            leader(of: shard).flatMap { replica(of: shard, on: $0) } ?? shardsOfNewestMap.first { $0.name == shard }
         return view?.nonDefaultReads.map { "reads: \($0)" }
     }
 

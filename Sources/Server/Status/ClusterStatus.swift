@@ -34,11 +34,11 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     }
 
     /// The shards of the node with the newest map. Within an epoch the longest list wins, since a node's own file may have added shards.
-    package var newestShards: [StatusDocument.Shard] {
+    package var shardsOfNewestMap: [StatusDocument.Shard] {
         nodes.compactMap(\.status).max { ($0.map?.epoch ?? 0, $0.shards.count) < ($1.map?.epoch ?? 0, $1.shards.count) }?.shards ?? []
     }
 
-    package var shardNames: [String] { newestShards.map(\.name) }
+    package var shardNames: [String] { shardsOfNewestMap.map(\.name) }
 
     package func keys(of shard: String) -> String {
         nodes.lazy.compactMap { $0.status?.shards.first { $0.name == shard }?.keys }.first ?? ""
@@ -49,7 +49,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     }
 
     /// Describes a shard that should have received keys by a split or a merge, if no shard serves those keys.
-    package var unservedKeys: String? {
+    package var unservedKeysMessage: String? {
         nodes.flatMap { $0.status?.shards ?? [] }.lazy.compactMap { shard in
             shard.awaitsKeysFrom.map { "no shard serves the keys that \(shard.name) gets from \($0)" }
         }.first
@@ -79,7 +79,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
 
     /// Groups the shard's nodes by genesis checksum, which changes with a restore or a recovery. If those agree, it groups all nodes by the
     /// map's identity instead, since a node of a former cluster may share no shard with the others.
-    package func histories(of shard: String) -> [[String]] {
+    package func nodesGroupedByHistory(of shard: String) -> [[String]] {
         let byGenesis = nodeNames { replica(of: shard, on: $0.name)?.genesis }
         let byIdentity = nodeNames { $0.status?.map?.identity }
         return byGenesis.count < 2 && byIdentity.count > 1 ? byIdentity : byGenesis
@@ -93,7 +93,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     package func answers(_ node: String) -> Bool { nodes.contains { $0.name == node && $0.status != nil } }
 
     /// The highest slot that any replica of the shard knows to be chosen.
-    package func chosenMax(_ shard: String) -> UInt64 {
+    package func highestChosenSlot(_ shard: String) -> UInt64 {
         nodes.compactMap { $0.status?.shards.first { $0.name == shard }?.chosenUpTo }.max() ?? 0
     }
 
@@ -104,7 +104,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     /// Returns the status of a single shard. With a thousand shards, searching all of them for each cell would take seconds.
     package func row(_ ordinal: Int) -> ClusterStatus {
         var row = self
-        let name = newestShards[ordinal].name
+        let name = shardsOfNewestMap[ordinal].name
         for index in row.nodes.indices {
             guard let shards = nodes[index].status?.shards else { continue }
             // A node with an outdated map may have the shard at another index.

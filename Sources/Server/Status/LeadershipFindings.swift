@@ -10,9 +10,11 @@ struct LeadershipFindings {
         replicas = status.nodes.flatMap { node in (node.status?.shards ?? []).map { (node.name, $0) } }
     }
 
-    var all: [ClusterFinding] { slowedWrites + [changingLeaders, delayedHandovers, longTimeouts].compactMap(\.self) }
+    var all: [ClusterFinding] {
+        throttledWriteFindings + [unstableLeaderFinding, delayedHandoverFinding, longTimeoutFinding].compactMap(\.self)
+    }
 
-    private var changingLeaders: ClusterFinding? {
+    private var unstableLeaderFinding: ClusterFinding? {
         guard let count = replicas.compactMap(\.shard.recentElections).max() else { return nil }
         return ClusterFinding(
             weight: .warning,
@@ -20,7 +22,7 @@ struct LeadershipFindings {
             advice: "The nodes' logs say why each one no longer leads. Look for restarts, pauses, a slow disk or a lossy link.")
     }
 
-    private var slowedWrites: [ClusterFinding] {
+    private var throttledWriteFindings: [ClusterFinding] {
         Set(replicas.compactMap(\.shard.slowsWritesFor)).sorted().map { node in
             ClusterFinding(
                 weight: .warning, text: "Writes of \(shards { $0.slowsWritesFor == node }) are slowed, so that \(node) catches up.",
@@ -28,7 +30,7 @@ struct LeadershipFindings {
         }
     }
 
-    private var delayedHandovers: ClusterFinding? {
+    private var delayedHandoverFinding: ClusterFinding? {
         guard let seconds = replicas.compactMap(\.shard.handoverDelaySeconds).max() else { return nil }
         return ClusterFinding(
             weight: .passing,
@@ -37,7 +39,7 @@ struct LeadershipFindings {
             advice: "It regains leadership by itself, or immediately after its restart.")
     }
 
-    private var longTimeouts: ClusterFinding? {
+    private var longTimeoutFinding: ClusterFinding? {
         guard let factor = replicas.compactMap(\.shard.timeoutFactor).max() else { return nil }
         let nodes = Set(replicas.filter { $0.shard.timeoutFactor != nil }.map(\.node)).sorted()
         // Warn if an overloaded leader could not hand over, although a healthy node would serve its clients better.

@@ -64,7 +64,7 @@ package enum NoticeText {
             case .otherIncarnationKnown(let node) where cluster.settings.replacement == .automatic:
                 "\(name(node)) is in a group that knows another incarnation of it: its leader takes an empty replica instead"
             case .otherIncarnationKnown(let node): "\(name(node)) is in a group that knows another incarnation of it: run decree replace"
-            case .notNamed(let node):
+            case .notInConfiguration(let node):
                 "\(name(node)) is in a group of which this node is not a member: decree apply adds it, or removes this replica"
             case .ledgerLacksGroup(let node):
                 """
@@ -84,9 +84,9 @@ package enum NoticeText {
         func text(_ refusal: ReplacementRefusal) -> String {
             switch refusal {
             case .doesNotLead: "this replica does not lead, or not yet"
-            case .isNotOtherMember: "it is not another member of this group"
+            case .isLeaderOrNotMember: "it is not another member of this group"
             case .hasNoNewcomer: "no new directory of it has been heard of: start it with an empty one first, and keep the former one"
-            case .mayBeAlive: "the member that it would replace may be alive: ask again once it has been silent for a while"
+            case .memberMayBeAlive: "the member that it would replace may be alive: ask again once it has been silent for a while"
             case .isTooOld(let level): "its release does not know feature level \(level): upgrade it to \(level.release) first"
             case .changeInFlight: "another change of members is in progress"
             case .slotWindowIsFull: "too many slots are open: ask again"
@@ -111,7 +111,7 @@ package enum NoticeText {
         case .handsOver(let node): "hands leadership over to \(name(node))"
         case .diskChanged(let time?): "the disk is slow: a sync takes \(milliseconds(time)); a node with a faster disk leads if it can"
         case .diskChanged(nil): "the disk is no longer slow"
-        case .reachesMore(let node, let count, let own):
+        case .peerIsBetterConnected(let node, let count, let own):
             "\(name(node)) has TCP connections with \(count) voters, itself included, and this node with \(own): leadership goes there"
         case .membersWanted(let nodes, let refusal):
             "members \(nodes.map(name).joined(separator: ", ")) are wanted" + (refusal.map { ", refused: \(text($0))" } ?? "")
@@ -120,25 +120,25 @@ package enum NoticeText {
         case .replacement(let node, let answer): "replacement of \(name(node)): \(text(answer))"
         case .raisesLevel(let level): "every member supports feature level \(level): the group uses it from now on"
         case .promotes(let node): "\(name(node)) has caught up, and is promoted to a voter"
-        case .awaitsSnapshot(let slot): "no log holds what this replica lacks: it waits for a snapshot at slot \(slot) or above"
+        case .snapshotNeeded(let slot): "no log holds what this replica lacks: it waits for a snapshot at slot \(slot) or above"
         case .snapshotInstalled(let slot): "the table is that of a snapshot at slot \(slot)"
         case .logTooLarge(let node, let slot):
             "the log has reached log-bytes, and \(name(node)), which needs it from slot \(slot) on, has to take a newer snapshot"
         case .joined: "this replica has become a member of its group"
         case .cannotBootstrap(let blocker): "the bootstrap can't finish: \(of(blocker, name: name)); decree status says what to do"
-        case .differsInOrigin(let node): "\(name(node)) was restored from another backup, or from none: the group can't bootstrap"
+        case .peerHasOtherOrigin(let node): "\(name(node)) was restored from another backup, or from none: the group can't bootstrap"
         }
     }
 
     static func of(_ blocker: BootstrapBlocker, name: (NodeID) -> String) -> String {
         switch blocker {
-        case .lostMembers(let nodes): lostFirstMembers(nodes.map(name))
+        case .lostMembers(let nodes): lostFoundingMembersText(nodes.map(name))
         case .otherMembers(let node): "a replica was lost during the bootstrap, and \(name(node)) has stored other first members"
         case .tooManyWitnesses: "most replicas were made as witnesses, under different cluster files"
         }
     }
 
-    static func lostFirstMembers(_ names: [String]) -> String {
+    static func lostFoundingMembersText(_ names: [String]) -> String {
         "the first replicas on \(NameList.text(names)) are lost, and the others are no majority"
     }
 }

@@ -89,11 +89,12 @@ package struct StatusComposer {
                     node: name(peer.node), acknowledgedUpTo: peer.acknowledged.rawValue, appliedUpTo: peer.appliedUpTo.rawValue,
                     lag: report.chosenUpTo.rawValue - acknowledged.rawValue,
                     lagMilliseconds: report.followerLagTimes[peer.node].map { Int($0.milliseconds) })
-            }, featureLevel: report.featureLevel.rawValue, alpha: report.paxosAlphaWindow, isDispensable: report.isRemovedFromGroup,
+            }, featureLevel: report.featureLevel.rawValue, alpha: report.slotWindowSize, isDispensable: report.isRemovedFromGroup,
             olderCopy: report.peerThatDetectedRollback.map { NoticeText.olderCopy(rememberedBy: $0, cluster) },
             keyMoves: report.keyMoves.isEmpty ? nil : report.keyMoves.map(keyMove), isWitness: report.incarnation.isWitness ? true : nil,
             undecidedCount: report.overdueTransactions.isEmpty ? nil : report.overdueTransactions.count,
-            undecided: report.overdueTransactions.isEmpty ? nil : report.overdueTransactions.prefix(Self.transactionsMax).map(transaction),
+            undecided: report.overdueTransactions.isEmpty
+                ? nil : report.overdueTransactions.prefix(Self.listedTransactionsMax).map(transaction),
             genesis: report.genesisChecksum == 0 ? nil : hexadecimal(report.genesisChecksum),
             isConfigurationStored: report.isMemberChangeDurable,
             slowSyncMilliseconds: report.syncDurationIfDiskIsSlow.map { Int($0.milliseconds) },
@@ -109,7 +110,7 @@ package struct StatusComposer {
             rangeWaitMilliseconds: report.timeWaitingToLearnKeyRange.map { Int($0.milliseconds) })
     }
 
-    private static let transactionsMax: Int = 16
+    private static let listedTransactionsMax: Int = 16
 
     private func transaction(_ overdue: OverdueTransaction) -> StatusDocument.Transaction {
         StatusDocument.Transaction(
@@ -130,7 +131,7 @@ package struct StatusComposer {
     /// The status of a shard that has no replica here.
     private func status(_ shard: ShardDescription, leader: NodeID?) -> StatusDocument.Shard {
         StatusDocument.Shard(
-            name: shard.name, keys: shard.keys.text, role: StatusDocument.Shard.withoutReplica, leader: leader.map(name),
+            name: shard.name, keys: shard.keys.text, role: StatusDocument.Shard.noReplicaRole, leader: leader.map(name),
             preferredLeader: shard.preferredLeader.map(name), promised: .init(round: 0, node: "-"), chosenUpTo: 0, appliedUpTo: 0,
             lastSlot: 0,
             incarnation: "", boot: 0, configuration: 0, voters: [], waitingFor: [], holdsLease: false, isHandingOver: false, followers: [])
@@ -141,9 +142,10 @@ package struct StatusComposer {
             node: name(peer.node), path: peer.path.rawValue, isConnected: peer.isConnected,
             sentByDatagram: peer.messagesSentByDatagram, receivedByDatagram: peer.messagesReceivedByDatagram,
             sentByStream: peer.messagesSentByStream, receivedByStream: peer.messagesReceivedByStream, queuedBytes: peer.queueByteCount,
-            protocolVersion: peer.version, hearsByUDP: peer.usesDatagrams ? peer.ways.contains(.datagramsIn) : nil,
-            reachesByUDP: peer.usesDatagrams ? peer.ways.contains(.datagramsOut) : nil, hearsByTCP: peer.ways.contains(.streamIn),
-            reachesByTCP: peer.ways.contains(.streamOut))
+            protocolVersion: peer.version, hearsByUDP: peer.usesDatagrams ? peer.workingDirections.contains(.datagramsIn) : nil,
+            reachesByUDP: peer.usesDatagrams ? peer.workingDirections.contains(.datagramsOut) : nil,
+            hearsByTCP: peer.workingDirections.contains(.streamIn),
+            reachesByTCP: peer.workingDirections.contains(.streamOut))
     }
 
     private func name(_ id: NodeID) -> String { id.rawValue == 0 ? "-" : cluster.node(id)?.name ?? "\(id)" }

@@ -319,9 +319,9 @@ package struct StatusDocument: Codable, Hashable, Sendable {
 
 extension StatusDocument.Shard {
     /// The value of `role` if the node has no replica of the shard.
-    package static let withoutReplica = "none"
+    package static let noReplicaRole = "none"
 
-    package var hasReplica: Bool { role != Self.withoutReplica }
+    package var hasReplica: Bool { role != Self.noReplicaRole }
     /// The shard's `reads` setting, or nil if it is the default.
     package var nonDefaultReads: String? { reads == ReadMode.lease.rawValue ? nil : reads }
     package var hasKeys: Bool { hasReplica && isWitness != true }

@@ -2,8 +2,8 @@
 package enum XXH3 {
     private typealias Buffer = UnsafeRawBufferPointer
 
-    private static let shortPrimes: [UInt64] = [0x9E37_79B1, 0x85EB_CA77, 0xC2B2_AE3D]
-    private static let primes: [UInt64] = [
+    private static let primes32: [UInt64] = [0x9E37_79B1, 0x85EB_CA77, 0xC2B2_AE3D]
+    private static let primes64: [UInt64] = [
         0x9E37_79B1_85EB_CA87, 0xC2B2_AE3D_27D4_EB4F, 0x1656_67B1_9E37_79F9, 0x85EB_CA77_C2B2_AE63, 0x27D4_EB2F_1656_67C5,
     ]
     private static let defaultSecret: [UInt8] = [
@@ -27,27 +27,27 @@ package enum XXH3 {
 
     private static func hash(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         switch input.count {
-        case 0...3: upTo3(input, secret)
-        case 4...8: upTo8(input, secret)
-        case 9...16: upTo16(input, secret)
-        case 17...240: upTo240(input, secret)
-        default: inStripes(input, secret)
+        case 0...3: hashUpTo3Bytes(input, secret)
+        case 4...8: hashUpTo8Bytes(input, secret)
+        case 9...16: hashUpTo16Bytes(input, secret)
+        case 17...240: hashUpTo240Bytes(input, secret)
+        default: hashInStripes(input, secret)
         }
     }
 
-    private static func upTo3(_ input: Buffer, _ secret: Buffer) -> UInt64 {
+    private static func hashUpTo3Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         var state = secret.word(at: 56) ^ secret.word(at: 64)
         if let first = input.first, let last = input.last {
             let bytes = [input[input.count / 2], first, UInt8(input.count), last]
             state = bytes.reduce(0) { $0 << 8 | UInt64($1) }
             state ^= secret.halfWord(at: 0) ^ secret.halfWord(at: 4)
         }
-        state = state.xorShifted(by: 33) &* primes[1]
-        state = state.xorShifted(by: 29) &* primes[2]
+        state = state.xorShifted(by: 33) &* primes64[1]
+        state = state.xorShifted(by: 29) &* primes64[2]
         return state.xorShifted(by: 32)
     }
 
-    private static func upTo8(_ input: Buffer, _ secret: Buffer) -> UInt64 {
+    private static func hashUpTo8Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         let factor: UInt64 = 0x9FB2_1C65_1E98_DF25
         var state = input.halfWord(at: 0) << 32 | input.halfWord(at: input.count - 4)
         state ^= secret.word(at: 8) ^ secret.word(at: 16)
@@ -57,18 +57,18 @@ package enum XXH3 {
         return (state &* factor).xorShifted(by: 28)
     }
 
-    private static func upTo16(_ input: Buffer, _ secret: Buffer) -> UInt64 {
+    private static func hashUpTo16Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         let low = input.word(at: 0) ^ secret.word(at: 24) ^ secret.word(at: 32)
         let high = input.word(at: input.count - 8) ^ secret.word(at: 40) ^ secret.word(at: 48)
         return avalanche(UInt64(input.count) &+ low.byteSwapped &+ high &+ fold(low, high))
     }
 
-    private static func upTo240(_ input: Buffer, _ secret: Buffer) -> UInt64 {
+    private static func hashUpTo240Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         func mix(_ offset: Int, _ secretOffset: Int) -> UInt64 {
             let low = input.word(at: offset) ^ secret.word(at: secretOffset)
             return fold(low, input.word(at: offset + 8) ^ secret.word(at: secretOffset + 8))
         }
-        var state = UInt64(input.count) &* primes[0]
+        var state = UInt64(input.count) &* primes64[0]
         if input.count <= 128 {
             for round in 0...(input.count - 1) / 32 {
                 state &+= mix(16 * round, 32 * round)
@@ -84,8 +84,8 @@ package enum XXH3 {
     }
 
     /// A stripe has 64 bytes. The lanes are scrambled after every 16 stripes, and the last stripe may overlap the one before it.
-    private static func inStripes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
-        var lanes = [shortPrimes[2], primes[0], primes[1], primes[2], primes[3], shortPrimes[1], primes[4], shortPrimes[0]]
+    private static func hashInStripes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
+        var lanes = [primes32[2], primes64[0], primes64[1], primes64[2], primes64[3], primes32[1], primes64[4], primes32[0]]
         func accumulate(_ offset: Int, _ secretOffset: Int) {
             for lane in 0..<8 {
                 let word = input.word(at: offset + 8 * lane)
@@ -97,11 +97,11 @@ package enum XXH3 {
         for stripe in 0..<(input.count - 1) / 64 {
             accumulate(64 * stripe, 8 * (stripe % 16))
             guard stripe % 16 == 15 else { continue }
-            for lane in 0..<8 { lanes[lane] = (lanes[lane].xorShifted(by: 47) ^ secret.word(at: 128 + 8 * lane)) &* shortPrimes[0] }
+            for lane in 0..<8 { lanes[lane] = (lanes[lane].xorShifted(by: 47) ^ secret.word(at: 128 + 8 * lane)) &* primes32[0] }
         }
         accumulate(input.count - 64, 121)
         for lane in 0..<8 { lanes[lane] ^= secret.word(at: 11 + 8 * lane) }
-        var state = UInt64(input.count) &* primes[0]
+        var state = UInt64(input.count) &* primes64[0]
         for lane in stride(from: 0, to: 8, by: 2) { state &+= fold(lanes[lane], lanes[lane + 1]) }
         return avalanche(state)
     }

@@ -9,7 +9,7 @@ extension Loop {
         guard all.count > 1 else { return eventLoop.makeSucceededVoidFuture() }
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else { return eventLoop.makeFailedFuture(IOError(errnoCode: errno, reason: "pipe")) }
-        let pipe = Pipe(reading: ends[0], writing: ends[1])
+        let pipe = Pipe(readEnd: ends[0], writeEnd: ends[1])
         let input = fcntl(ends[0], F_DUPFD_CLOEXEC, 0)
         guard input >= 0 else { return eventLoop.makeFailedFuture(IOError(errnoCode: errno, reason: "pipe")) }
         open { pipe.writeByte() }
@@ -25,24 +25,24 @@ extension Loop {
 
 /// Keeps both ends open for as long as any thread may write, also after the reading loop has ended.
 private final class Pipe: Sendable {
-    private let reading: Int32
-    private let writing: Int32
+    private let readEnd: Int32
+    private let writeEnd: Int32
 
-    init(reading: Int32, writing: Int32) {
-        self.reading = reading
-        self.writing = writing
-        for end in [reading, writing] { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+    init(readEnd: Int32, writeEnd: Int32) {
+        self.readEnd = readEnd
+        self.writeEnd = writeEnd
+        for end in [readEnd, writeEnd] { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
     }
 
     deinit {
-        close(reading)
-        close(writing)
+        close(readEnd)
+        close(writeEnd)
     }
 
     /// Never blocks, since the pipe holds at most one byte.
     func writeByte() {
         var byte: UInt8 = 0
-        _ = write(writing, &byte, 1)
+        _ = write(writeEnd, &byte, 1)
     }
 }
 
@@ -53,5 +53,5 @@ private final class WakeHandler: ChannelInboundHandler {
 
     init(_ loop: Loop) { self.loop = loop }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) { loop.woke() }
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { loop.handleWakeUp() }
 }

@@ -10,12 +10,12 @@ package final class Loop {
     package let eventLoop: any EventLoop
     private let inbox: Inbox
     /// The loops that were sent work since they were last woken.
-    private var receivers: [Int] = []
+    private var loopsToWake: [Int] = []
     /// The batch that is being run. It is swapped with the inbox's array, so that both keep their capacity.
     private var batch: [@Sendable () -> Void] = []
 
     /// The bytes that each work item adds to its inbox's size, on top of its payload.
-    private static let workBytes = 256
+    private static let workOverheadBytes = 256
 
     package init(_ index: Int, of all: LoopSet) {
         self.all = all
@@ -24,7 +24,7 @@ package final class Loop {
         inbox = all.inboxes[index]
     }
 
-    /// Registers `wake`, which other threads call. It must cause a call of `woke` on this loop.
+    /// Registers `wake`, which other threads call. It must cause a call of `handleWakeUp` on this loop.
     package func open(wake: @escaping @Sendable () -> Void) {
         inbox.state.withLock { $0.wake = wake }
         inbox.wakeIfNeeded()
@@ -35,20 +35,20 @@ package final class Loop {
         let (all, inbox) = (all, all.inboxes[other])
         inbox.state.withLock { state in
             state.work.append(work)
-            let (before, after) = inbox.byteCount.add(Self.workBytes + byteCount, ordering: .releasing)
-            if before <= all.behindBytes, after > all.behindBytes { all.behindCount.add(1, ordering: .relaxed) }
+            let (before, after) = inbox.byteCount.add(Self.workOverheadBytes + byteCount, ordering: .releasing)
+            if before <= all.backlogBytesMax, after > all.backlogBytesMax { all.backloggedLoopCount.add(1, ordering: .relaxed) }
         }
-        guard !receivers.contains(other) else { return }
-        if receivers.isEmpty { eventLoop.assumeIsolated().execute { self.wakeReceivers() } }
-        receivers.append(other)
+        guard !loopsToWake.contains(other) else { return }
+        if loopsToWake.isEmpty { eventLoop.assumeIsolated().execute { self.wakeReceivers() } }
+        loopsToWake.append(other)
     }
 
     /// Wakes the loops that were sent work. This runs automatically at the end of the iteration.
     package func wakeReceivers() {
-        while let other = receivers.popLast() { all.inboxes[other].wakeIfNeeded() }
+        while let other = loopsToWake.popLast() { all.inboxes[other].wakeIfNeeded() }
     }
 
-    package func woke() {
+    package func handleWakeUp() {
         inbox.state.withLock { $0.isWaking = false }
         runPostedWork()
     }
@@ -61,7 +61,9 @@ package final class Loop {
         batch = []
         inbox.state.withLock { [all, inbox] state in
             swap(&state.work, &taken)
-            if inbox.byteCount.exchange(0, ordering: .relaxed) > all.behindBytes { all.behindCount.subtract(1, ordering: .relaxed) }
+            if inbox.byteCount.exchange(0, ordering: .relaxed) > all.backlogBytesMax {
+                all.backloggedLoopCount.subtract(1, ordering: .relaxed)
+            }
         }
         swap(&batch, &taken)
         for work in batch { work() }
@@ -71,7 +73,7 @@ package final class Loop {
 
 extension LoopSet {
     /// Drops the work that is left once all loops have ended. That work may refer to this set, which would be a retain cycle.
-    package func discardPosted() {
+    package func discardPostedWork() {
         for inbox in inboxes { inbox.state.withLock { $0 = Inbox.State() } }
     }
 }

@@ -2,23 +2,23 @@ import NIOCore
 
 /// Holds one object for each loop of a set. Each may be accessed only on its own loop, and has to live as long as the loops do.
 package final class PerLoop<Member: AnyObject>: Sendable {
-    private struct Place {
+    private struct UnownedMember {
         unowned let member: Member
     }
 
-    private let places: [NIOLoopBoundBox<Place?>]
+    private let boxes: [NIOLoopBoundBox<UnownedMember?>]
 
-    package init(_ loops: LoopSet) { places = loops.eventLoops.map { .makeEmptyBox(valueType: Place.self, eventLoop: $0) } }
+    package init(_ loops: LoopSet) { boxes = loops.eventLoops.map { .makeEmptyBox(valueType: UnownedMember.self, eventLoop: $0) } }
 
-    package func add(_ member: Member, on loop: Loop) { places[loop.index].value = Place(member: member) }
+    package func add(_ member: Member, on loop: Loop) { boxes[loop.index].value = UnownedMember(member: member) }
 
     package subscript(index: Int) -> Member {
-        guard let place = places[index].value else { fatalError("invariant violated: a loop has its members before it takes work") }
+        guard let place = boxes[index].value else { fatalError("invariant violated: a loop has its members before it takes work") }
         return place.member
     }
 
     /// The object of the caller's loop.
-    package var current: Member { self[places.firstIndex { $0.eventLoop.inEventLoop } ?? 0] }
+    package var current: Member { self[boxes.firstIndex { $0.eventLoop.inEventLoop } ?? 0] }
 }
 
 /// An object that exists once on each loop. Work for its own loop runs inline. Completions are called on the caller's loop.

@@ -5,24 +5,24 @@ import Synchronization
 package final class LoopSet: Sendable {
     package let eventLoops: [any EventLoop]
     let inboxes: [Inbox]
-    /// How many inboxes hold more than `behindBytes`.
-    let behindCount = Atomic(0)
-    let behindBytes: Int
+    /// How many inboxes hold more than `backlogBytesMax`.
+    let backloggedLoopCount = Atomic(0)
+    let backlogBytesMax: Int
 
-    /// A loop is behind once its inbox holds more than `behindBytes`, and full at eight times as much.
-    package init(_ eventLoops: [any EventLoop], behindBytes: Int = 8 << 20) {
+    /// A loop is behind once its inbox holds more than `backlogBytesMax`, and full at eight times as much.
+    package init(_ eventLoops: [any EventLoop], backlogBytesMax: Int = 8 << 20) {
         self.eventLoops = eventLoops
-        self.behindBytes = behindBytes
+        self.backlogBytesMax = backlogBytesMax
         inboxes = eventLoops.map { _ in Inbox() }
     }
 
     package var count: Int { eventLoops.count }
 
     /// Whether any loop is behind. While one is, no loop should accept client requests.
-    package var isAnyBehind: Bool { behindCount.load(ordering: .relaxed) > 0 }
+    package var isAnyBehind: Bool { backloggedLoopCount.load(ordering: .relaxed) > 0 }
 
     /// Whether that loop's inbox is full. If so, work that may be lost should be dropped instead of posted.
-    package func isFull(_ index: Int) -> Bool { inboxes[index].byteCount.load(ordering: .relaxed) > 8 * behindBytes }
+    package func isFull(_ index: Int) -> Bool { inboxes[index].byteCount.load(ordering: .relaxed) > 8 * backlogBytesMax }
 }
 
 /// A loop's queue of posted work. All senders share it, so that work never overtakes the work that caused it.

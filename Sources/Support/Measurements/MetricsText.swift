@@ -34,31 +34,31 @@ package struct MetricsText {
 
     /// Writes a histogram of durations, in seconds.
     package mutating func histogram(_ name: String, _ help: String, _ samples: [Sample<DurationHistogram>]) {
-        begin(name, .histogram, help, isEmpty: samples.isEmpty)
+        writeHeader(name, .histogram, help, isEmpty: samples.isEmpty)
         for sample in samples {
             var count: UInt64 = 0
             for (place, own) in sample.value.counts.enumerated() {
                 count += own
                 let bound = place < DurationHistogram.bounds.count ? Self.number(Double(DurationHistogram.bounds[place]) / 1e9) : "+Inf"
-                line(name + "_bucket", sample.labels + [(name: "le", value: bound)], Double(count))
+                writeSample(name + "_bucket", sample.labels + [(name: "le", value: bound)], Double(count))
             }
-            line(name + "_sum", sample.labels, Double(sample.value.totalNanoseconds) / 1e9)
-            line(name + "_count", sample.labels, Double(count))
+            writeSample(name + "_sum", sample.labels, Double(sample.value.totalNanoseconds) / 1e9)
+            writeSample(name + "_count", sample.labels, Double(count))
         }
     }
 
     private mutating func write(_ name: String, _ kind: Kind, _ help: String, _ samples: [Sample<Double>]) {
-        begin(name, kind, help, isEmpty: samples.isEmpty)
-        for sample in samples { line(name, sample.labels, sample.value) }
+        writeHeader(name, kind, help, isEmpty: samples.isEmpty)
+        for sample in samples { writeSample(name, sample.labels, sample.value) }
     }
 
     /// A metric without samples is left out: its description alone would be of no use.
-    private mutating func begin(_ name: String, _ kind: Kind, _ help: String, isEmpty: Bool) {
+    private mutating func writeHeader(_ name: String, _ kind: Kind, _ help: String, isEmpty: Bool) {
         guard !isEmpty else { return }
         text += "# HELP \(name) \(Self.escaped(help, quotes: false))\n# TYPE \(name) \(kind.rawValue)\n"
     }
 
-    private mutating func line(_ name: String, _ labels: [(name: String, value: String)], _ value: Double) {
+    private mutating func writeSample(_ name: String, _ labels: [(name: String, value: String)], _ value: Double) {
         let pairs = labels.map { "\($0.name)=\"\(Self.escaped($0.value, quotes: true))\"" }
         text += name + (pairs.isEmpty ? "" : "{" + pairs.joined(separator: ",") + "}") + " \(Self.number(value))\n"
     }

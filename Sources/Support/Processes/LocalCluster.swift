@@ -3,17 +3,17 @@ import Synchronization
 
 /// Starts and ends the servers of a cluster on this machine, for the demo, the benchmarks and the cluster tests.
 package final class LocalCluster<Node: Hashable & Sendable>: Sendable {
-    private let started = Mutex<[Node: ChildProcess]>([:])
+    private let processByNode = Mutex<[Node: ChildProcess]>([:])
 
     package init() {}
 
     /// The latest process of each node. It may have ended.
-    package var processes: [Node: ChildProcess] { started.withLock { $0 } }
+    package var processes: [Node: ChildProcess] { processByNode.withLock { $0 } }
 
     @discardableResult
     package func start(_ node: Node, _ words: [String], log: String, input: Int32? = nil) throws -> ChildProcess {
         let process = try ChildProcess(words, standardError: log, input: input)
-        started.withLock { $0[node] = process }
+        processByNode.withLock { $0[node] = process }
         return process
     }
 
@@ -35,6 +35,6 @@ package final class LocalCluster<Node: Hashable & Sendable>: Sendable {
     /// Kills the nodes, and removes them from `processes`.
     package func remove(_ nodes: [Node]) {
         kill(nodes)
-        for node in nodes { started.withLock { $0[node] = nil } }
+        for node in nodes { processByNode.withLock { $0[node] = nil } }
     }
 }

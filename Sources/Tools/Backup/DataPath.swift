@@ -15,7 +15,7 @@ package enum DataPath: Hashable {
     /// The directory of a plain backup, which may lack files.
     case backup(String)
     /// The directory of a continuous backup, or of one of its generations.
-    case followed(String)
+    case continuousBackup(String)
     /// A single table file that is usable without other files. `caveat` warns of what it may lack.
     case file(String, caveat: String?)
     /// A single table file whose latest writes are in separate log files, which the tools can't pair with it.
@@ -23,7 +23,7 @@ package enum DataPath: Hashable {
 
     package init(_ given: String) throws(ExitFailure) {
         let path = given.count > 1 && given.hasSuffix("/") ? String(given.dropLast()) : given
-        self = try failing {
+        self = try mapToExitFailure {
             guard !path.isEmpty, try FileLookup.exists(path) else {
                 throw ExitFailure.configuration("\(given) is not there: name the directory of a node, or what decree backup has made")
             }
@@ -34,13 +34,15 @@ package enum DataPath: Hashable {
     private static func directory(_ path: String) throws -> DataPath {
         let names = try FileLookup.names(in: path)
         if names.contains(ClusterDescription.mapName) || UnfinishedRestoreMarker.exists(in: path) { return .node(path) }
-        if names.contains(where: { $0 == FollowManifest.name || FollowManifest.isGeneration($0) }) { return .followed(path) }
+        if names.contains(where: { $0 == GenerationManifest.name || GenerationManifest.isGeneration($0) }) {
+            return .continuousBackup(path)
+        }
         if names.contains(BackupManifest.name) { return .backup(path) }
         if ReplicaPaths.isReplica(path) { return .replica(path) }
         if (try? ReplicaPaths.all(in: path)) != nil { return .node(path) }
         if names.contains(where: { $0.contains(".sqlite") }) { return .backup(path) }
         // A renamed generation is recognized by its manifest. Treat any other folder as a node's, so the error says that it has no replica.
-        return try FollowManifest.all(in: path).isEmpty ? .node(path) : .followed(path)
+        return try GenerationManifest.all(in: path).isEmpty ? .node(path) : .continuousBackup(path)
     }
 
     private static func file(_ given: String) throws -> DataPath {
@@ -50,9 +52,9 @@ package enum DataPath: Hashable {
         let name = (path as NSString).lastPathComponent
         let folder = parent(of: path)
         let manifest = try? BackupManifest.read(folder)
-        let isFollowed = FileLookup.mayExist("\(folder)/\(FollowManifest.name)")
+        let isFollowed = FileLookup.mayExist("\(folder)/\(GenerationManifest.name)")
         let isInReplica = manifest == nil && !isFollowed && ReplicaPaths.hasLedger(folder)
-        if isInReplica, isPart(name, ofReplica: folder) { return .replica(folder) }
+        if isInReplica, isCurrentFile(name, ofReplica: folder) { return .replica(folder) }
         try TarReader.refuseArchive(at: path)
         let header = try SQLiteFileHeader(path: path)
         switch header.kind {
@@ -74,7 +76,7 @@ package enum DataPath: Hashable {
     }
 
     /// Whether the file is the replica's ledger or current table. An older table, or one beside a damaged ledger, is read as a single file.
-    private static func isPart(_ name: String, ofReplica folder: String) -> Bool {
+    private static func isCurrentFile(_ name: String, ofReplica folder: String) -> Bool {
         guard name.hasPrefix("table") else { return name.hasPrefix("ledger.sqlite") }
         guard let current = try? StoredReplica(directory: folder).tablePath else { return false }
         return name == "table.sqlite" || "\(folder)/\(name)".hasPrefix(current)
@@ -97,13 +99,13 @@ package enum DataPath: Hashable {
         switch self {
         case .file(_, let caveat): caveat
         case .tableWithoutLog(let path): "\(path) lacks the writes that are still in its log"
-        case .node, .replica, .backup, .followed: nil
+        case .node, .replica, .backup, .continuousBackup: nil
         }
     }
 
     /// The replicas in a node's directory. Skips manual copies, such as `shard1.bak`, with a warning.
     package static func replicas(ofNode path: String) throws(ExitFailure) -> [String] {
-        let held = HeldReplicas(in: path)
+        let held = ReplicaMembershipMarkers(in: path)
         let all = try ReplicaPaths.all(in: path)
         var taken = Set(all.map { ($0 as NSString).lastPathComponent })
         return all.filter { directory in

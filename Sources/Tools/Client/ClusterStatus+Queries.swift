@@ -22,7 +22,7 @@ extension ClusterStatus {
             first = try NodeRoutes(access: access).connectToEndpoint(at: address)
         } catch {
             onFailure(error)
-            throw .unavailable("\(error)" + (error.isAnswer ? "" : "; name another node with --endpoint HOST:PORT"))
+            throw .unavailable("\(error)" + (error.serverReplied ? "" : "; name another node with --endpoint HOST:PORT"))
         }
         let entry = access.routes.entry
         // Prefer the advertised address if it leads to the same node, since the endpoint may be a load balancer. Never show one address for
@@ -82,7 +82,7 @@ extension ClusterStatus {
     /// Throws if the nodes belong to two clusters. Otherwise a command would act on either one by chance.
     package func requireSingleCluster() throws(ExitFailure) {
         for (ordinal, shard) in shardNames.enumerated() {
-            guard case let sides = row(ordinal).histories(of: shard), sides.count > 1 else { continue }
+            guard case let sides = row(ordinal).nodesGroupedByHistory(of: shard), sides.count > 1 else { continue }
             throw .unavailable(
                 "\(sides[0][0]) and \(sides[1][0]) are of two clusters, since one was restored, was recovered or began empty: decree status says what each has, and what to do"
             )
@@ -101,7 +101,7 @@ extension ClusterStatus {
         let result = Result<StatusDocument, QueryError> { () throws(QueryError) -> StatusDocument in
             let target = RouteTable.Target(name: name, address: try Address(client: client))
             let status = try NodeRoutes(access: access).status(of: target)
-            isRelayed = access.routes.way(to: target) == .throughEndpoint
+            isRelayed = access.routes.route(to: target) == .throughEndpoint
             return status
         }
         var answer = Answer(name: name, datacenter: datacenter, client: client, result)

@@ -53,7 +53,7 @@ package final class NodeClient: Sendable {
     /// The `AUTH` command. Nil without a password.
     private let login: [String]?
     /// Whether to send the login before the next request.
-    private let isLoginDue = Mutex<Bool>(true)
+    private let needsLogin = Mutex<Bool>(true)
     private let passwordHint: String
 
     private static let connectTimeout = TimeAmount.seconds(1)
@@ -82,7 +82,7 @@ package final class NodeClient: Sendable {
     /// Turns this into a relayed connection to another node of the same cluster. TLS and the login start over with that node.
     func relay(to node: String, _ access: NodeAccess, seconds: Int) throws(QueryError) {
         _ = try ask(["DECREE", "RELAY", node], timeoutSeconds: seconds)
-        isLoginDue.withLock { $0 = true }
+        needsLogin.withLock { $0 = true }
         guard let tls = try Self.context(of: access, comparesHosts: false) else { return }
         let added: EventLoopFuture<Void> = stream.channel.eventLoop.submit { [stream] in
             let handler = try tls.authority.handler(tls.context, relayedTo: node)
@@ -98,14 +98,14 @@ package final class NodeClient: Sendable {
             guard login != nil, arguments != login, error.code == .noauth else { throw error }
         }
         // Log in again: a new node may have learned the cluster's users between the login and the command.
-        isLoginDue.withLock { $0 = true }
+        needsLogin.withLock { $0 = true }
         try request(arguments, timeoutSeconds: timeoutSeconds)
         return try answer(by: .now() + .seconds(timeoutSeconds))
     }
 
     /// The sending half of `ask`. It waits only for the login.
     package func request(_ arguments: [String], timeoutSeconds: Int) throws(QueryError) {
-        if let login, isLoginDue.withLock({ exchange(&$0, with: false) }) {
+        if let login, needsLogin.withLock({ exchange(&$0, with: false) }) {
             do throws(QueryError) { _ = try ask(login, timeoutSeconds: timeoutSeconds) } catch {
                 if login.last == "", error.description.contains("WRONGPASS") {
                     throw QueryError(reply: "WRONGPASS this user needs a password: put it into the variable DECREE_PASSWORD")
@@ -149,7 +149,7 @@ package final class NodeClient: Sendable {
 
     private func failure(_ failure: ClientFailure) -> QueryError {
         switch failure {
-        case .timedOut: QueryError("\(address) does not answer in time", .silence)
+        case .timedOut: QueryError("\(address) does not answer in time", .timeout)
         case .closed: QueryError("\(address): it has closed the connection")
         case .failed(let reason):
             QueryError(

@@ -13,7 +13,7 @@ package struct NodeRoutes: Sendable {
     package struct Connection {
         package let client: NodeClient
         package let status: StatusDocument
-        let way: RouteTable.Way
+        let route: RouteTable.RouteKind
     }
 
     package let access: NodeAccess
@@ -23,16 +23,16 @@ package struct NodeRoutes: Sendable {
 
     private var table: RouteTable { access.routes }
     /// The timeout through the endpoint. It is longer than `seconds`, since a tunnel opens its own connection only after accepting ours.
-    private var endpointSeconds: Int { seconds + 2 }
+    private var endpointTimeoutSeconds: Int { seconds + 2 }
 
     /// Returns the status of the node that now answers at the endpoint. From then on, all nodes can be reached through the endpoint.
     func connectToEndpoint(at endpoint: Address) throws(QueryError) -> StatusDocument {
-        let status = try NodeClient(endpoint, access).status(seconds: endpointSeconds)
+        let status = try NodeClient(endpoint, access).status(seconds: endpointTimeoutSeconds)
         let identity = ClusterIdentity(status)
         if let known = table.entry, known.identity.mayBeSameCluster(as: identity),
             status.nodes.contains(where: { $0.name == known.status.node })
         {
-            note(status)
+            cacheEntryStatus(status)
             return status
         }
         let entry = RouteTable.Entry(
@@ -45,12 +45,12 @@ package struct NodeRoutes: Sendable {
     package func status(of target: Target) throws(QueryError) -> StatusDocument {
         if let kept = table.takeConnection(to: target) {
             do throws(QueryError) {
-                let status = try kept.status(seconds: table.way(to: target) == .direct ? seconds : endpointSeconds)
+                let status = try kept.status(seconds: table.route(to: target) == .direct ? seconds : endpointTimeoutSeconds)
                 table.keep(kept, to: target)
-                note(status)
+                cacheEntryStatus(status)
                 return status
             } catch {
-                guard error.kind != .silence else { throw error }
+                guard error.kind != .timeout else { throw error }
             }
         }
         let connection = try connect(to: target)
@@ -72,7 +72,7 @@ package struct NodeRoutes: Sendable {
             table.keep(client, to: target)
             return reply
         } catch {
-            if error.isAnswer { table.keep(client, to: target) }
+            if error.serverReplied { table.keep(client, to: target) }
             throw error
         }
     }
@@ -81,14 +81,15 @@ package struct NodeRoutes: Sendable {
     package func connect(to target: Target) throws(QueryError) -> Connection {
         let connection: Connection
         if let entry = table.entry {
-            let way = table.way(to: target) ?? (entry.advertised == .sameNode ? .direct : .throughEndpoint)
-            connection = if way == .direct { try directFirst(target, entry) } else { try endpointFirst(target, entry) }
+            let route = table.route(to: target) ?? (entry.advertised == .sameNode ? .direct : .throughEndpoint)
+            connection =
+                if route == .direct { try connectPreferringDirect(target, entry) } else { try connectPreferringEndpoint(target, entry) }
         } else {
             connection = try direct(target)
         }
         guard isFromTarget(connection.status, target) else { return connection }
-        table.contents.withLock { $0.ways[target] = connection.way }
-        note(connection.status)
+        table.contents.withLock { $0.routeByTarget[target] = connection.route }
+        cacheEntryStatus(connection.status)
         return connection
     }
 
@@ -103,12 +104,12 @@ package struct NodeRoutes: Sendable {
         return found.isOfSameProcess(as: status) ? .sameNode : .otherNode
     }
 
-    private func directFirst(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
+    private func connectPreferringDirect(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         let found: Connection
         do throws(QueryError) { found = try direct(target) } catch let failure {
             // Do not try the relay if the node is known to be down, since that would cost a second timeout.
             let isDown: Bool =
-                table.way(to: target) == .direct || entry.status.peers.contains { $0.node == target.name && $0.path == "down" }
+                table.route(to: target) == .direct || entry.status.peers.contains { $0.node == target.name && $0.path == "down" }
             guard !isDown else { throw failure }
             do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
                 throw error.kind == .unreachableViaRelay ? failure : QueryError("\(failure); \(error)")
@@ -121,10 +122,10 @@ package struct NodeRoutes: Sendable {
         }
     }
 
-    private func endpointFirst(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
+    private func connectPreferringEndpoint(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
             guard entry.advertised != .otherNode, target.address != entry.endpoint,
-                error.kind != .unreachableViaRelay || table.way(to: target) == nil, let found = try? direct(target),
+                error.kind != .unreachableViaRelay || table.route(to: target) == nil, let found = try? direct(target),
                 isFromTarget(found.status, target)
             else { throw error }
             return found
@@ -133,23 +134,23 @@ package struct NodeRoutes: Sendable {
 
     private func direct(_ target: Target) throws(QueryError) -> Connection {
         let client = try NodeClient(target.address, access, replyBytesMax: replyBytesMax)
-        return Connection(client: client, status: try client.status(seconds: seconds), way: .direct)
+        return Connection(client: client, status: try client.status(seconds: seconds), route: .direct)
     }
 
     private func throughEndpoint(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         let client = try NodeClient(entry.endpoint, access, replyBytesMax: replyBytesMax)
-        let first = try client.status(seconds: endpointSeconds)
+        let first = try client.status(seconds: endpointTimeoutSeconds)
         guard entry.identity.mayBeSameCluster(as: ClusterIdentity(first)) else { throw Self.mismatch(first, at: entry.endpoint) }
-        guard first.node != target.name else { return Connection(client: client, status: first, way: .throughEndpoint) }
+        guard first.node != target.name else { return Connection(client: client, status: first, route: .throughEndpoint) }
         do throws(QueryError) {
-            try client.relay(to: target.name, access, seconds: endpointSeconds)
-            return Connection(client: client, status: try client.status(seconds: endpointSeconds), way: .throughEndpoint)
+            try client.relay(to: target.name, access, seconds: endpointTimeoutSeconds)
+            return Connection(client: client, status: try client.status(seconds: endpointTimeoutSeconds), route: .throughEndpoint)
         } catch {
             // The error names the endpoint, which has just answered, so name the target instead.
             let reason: String =
-                error.isAnswer
+                error.serverReplied
                 ? String(error.reason.trimmingPrefix("UNAVAILABLE ")) : error.reason.replacing("\(entry.endpoint)", with: target.name)
-            let isUnreachable = error.code == .unavailable || error.kind == .silence
+            let isUnreachable = error.code == .unavailable || error.kind == .timeout
             throw QueryError("through \(first.node): \(reason)", isUnreachable ? .unreachableViaRelay : .disconnected)
         }
     }
@@ -158,7 +159,7 @@ package struct NodeRoutes: Sendable {
         status.node == target.name && table.entry?.identity.mayBeSameCluster(as: ClusterIdentity(status)) != false
     }
 
-    private func note(_ status: StatusDocument) {
+    private func cacheEntryStatus(_ status: StatusDocument) {
         table.contents.withLock { contents in
             guard contents.entry?.status.node == status.node else { return }
             contents.entry?.status = status

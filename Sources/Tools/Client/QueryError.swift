@@ -6,7 +6,7 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
         /// One side does not accept the other's certificate.
         case certificateRefused
         /// The connection is open, but the request timed out.
-        case silence
+        case timeout
         /// The endpoint accepted the relay request, but can't reach the target node.
         case unreachableViaRelay
         /// The server replied. The code is nil if the reply is unusable, or is an error that the tools do not know.
@@ -29,11 +29,11 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     package var code: Code? { if case .answer(let code) = kind { code } else { nil } }
-    package var isAnswer: Bool { kind == .answer(code) }
+    package var serverReplied: Bool { kind == .answer(code) }
     /// Whether only different credentials can fix the error.
     package var isAccessDenied: Bool { kind == .certificateRefused || code == .noauth || code == .wrongpass || code == .noperm }
     /// Whether a retry would get the same answer.
-    package var isFinal: Bool { isAnswer && code != .busy && code != .unavailable }
+    package var isFinal: Bool { serverReplied && code != .busy && code != .unavailable }
     package var reason: String { String(description.trimmingPrefix("ERR ")) }
 
     /// A progress message. It omits the error's code, since the command has not failed.

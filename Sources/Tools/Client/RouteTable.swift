@@ -21,26 +21,26 @@ package final class RouteTable: Sendable {
         package var status: StatusDocument
     }
 
-    enum Way { case direct, throughEndpoint }
+    enum RouteKind { case direct, throughEndpoint }
 
     package struct Contents {
         /// The node at the endpoint. Nil if there is no endpoint, or it has not answered yet.
         var entry: Entry?
         /// The route that last reached each node.
-        var ways: [Target: Way] = [:]
+        var routeByTarget: [Target: RouteKind] = [:]
         /// Connections with no replies outstanding. One is kept for each node, since a relayed one takes up to eight round trips to open.
-        var idle: [Target: NodeClient] = [:]
+        var idleConnections: [Target: NodeClient] = [:]
     }
 
     package let contents = Mutex<Contents>(Contents())
 
     package var entry: Entry? { contents.withLock { $0.entry } }
 
-    func way(to target: Target) -> Way? { contents.withLock { $0.ways[target] } }
+    func route(to target: Target) -> RouteKind? { contents.withLock { $0.routeByTarget[target] } }
 
     func takeConnection(to target: Target) -> NodeClient? {
-        contents.withLock { $0.idle.removeValue(forKey: target) }.flatMap { $0.isConnected ? $0 : nil }
+        contents.withLock { $0.idleConnections.removeValue(forKey: target) }.flatMap { $0.isConnected ? $0 : nil }
     }
 
-    package func keep(_ client: NodeClient, to target: Target) { contents.withLock { $0.idle[target] = client } }
+    package func keep(_ client: NodeClient, to target: Target) { contents.withLock { $0.idleConnections[target] = client } }
 }

@@ -49,7 +49,7 @@ package final class TLSRelay {
             let client = try NodeClient(address, access)
             _ = try client.ask(["PING"], timeoutSeconds: 5)
         } catch {
-            guard error.isAnswer else { throw .unavailable("\(error)") }
+            guard error.serverReplied else { throw .unavailable("\(error)") }
         }
         do throws(QueryError) { return try NodeClient.context(of: access) } catch { throw .unavailable("\(error)") }
     }

@@ -37,7 +37,9 @@ struct Backup: ParsableCommand {
 
     func run() throws {
         try log.use()
-        guard !follow else { return try ContinuousBackup(out: out, keptSeconds: keep ?? 86_400, access: { try connection.access }).run() }
+        guard !follow else {
+            return try ContinuousBackup(out: out, retentionSeconds: keep ?? 86_400, access: { try connection.access }).run()
+        }
         try ClusterBackup(access: connection.access, out: out, needsLeaders: !withoutMajority).run()
     }
 }

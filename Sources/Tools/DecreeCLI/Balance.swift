@@ -50,7 +50,7 @@ struct Balance: ParsableCommand {
     func run() throws {
         try log.use()
         let access = try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? "")
-        var balance = BalanceRun(path: config, splitting: split, draining: drain, access: access)
+        var balance = BalanceRun(path: config, shardsToSplit: split, nodesToDrain: drain, access: access)
         if let every { try balance.apply(everySeconds: every, waitSeconds: wait) }
         if apply { try balance.apply(waitSeconds: wait) } else { try balance.advise() }
     }

@@ -28,5 +28,5 @@ struct Certificates: ParsableCommand {
         }
     }
 
-    func run() throws { try CertificateFolder(out, days: days).fill(configurationPath: config, client: client) }
+    func run() throws { try CertificateFolder(out, days: days).issueCertificates(configurationPath: config, client: client) }
 }

@@ -33,7 +33,7 @@ struct Check: AsyncParsableCommand {
     func run() async throws {
         guard let config else { throw ExitFailure.usage("name the cluster file with --config or DECREE_CONFIG") }
         var check = StartCheck(configurationPath: config, nodeName: node, directory: data)
-        await check.addAccess(configurationPath: config, nodeName: node)
+        await check.addAccessFindings(configurationPath: config, nodeName: node)
         for finding in check.findings { printNow("\(finding)") }
         if check.exitCode != 0 { throw ExitCode(check.exitCode) }
     }

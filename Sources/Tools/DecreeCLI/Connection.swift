@@ -14,12 +14,12 @@ struct Connection: ParsableArguments {
 
     var access: NodeAccess {
         get throws(ExitFailure) {
-            try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? Self.ownEndpoint ?? SingleNode.defaultEndpoint)
+            try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? Self.localEndpoint ?? SingleNode.defaultEndpoint)
         }
     }
 
     /// The address of the local node, from the environment variables, as in a node's container.
-    private static var ownEndpoint: String? { Variable.data.text == nil ? nil : try? NodeOptions.parse([]).local.endpoint() }
+    private static var localEndpoint: String? { Variable.data.text == nil ? nil : try? NodeOptions.parse([]).local.endpoint() }
 }
 
 /// The credentials of a command.
@@ -30,7 +30,7 @@ struct Login: ParsableArguments {
     @OptionGroup var encryption: TLSOptions
 
     /// The login options that were given, quoted for a shell, each with a leading space.
-    var words: String {
+    var shellArguments: String {
         let options = [("--tls", encryption.tls), ("--certificate", encryption.certificate), ("--key", encryption.key), ("--user", user)]
         return options.compactMap { name, value in value.map { " \(name) '\($0.replacing("'", with: "'\\''"))'" } }.joined()
     }

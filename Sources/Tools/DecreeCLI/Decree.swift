@@ -22,7 +22,7 @@ struct Decree: AsyncParsableCommand {
 
     /// A command that fails prints the reason on one line, and exits with one of the codes of sysexits.h.
     static func main() async {
-        ProcessSetup.endOnSignals()
+        ProcessSetup.installDefaultSignalHandlers()
         ProcessSetup.openStandardStreams()
         do {
             guard !ProcessSetup.arguments.isEmpty else {

@@ -29,7 +29,7 @@ struct Export: ParsableCommand {
     @OptionGroup var completeness: CompletenessOptions
     @OptionGroup var log: LogOptions
 
-    func validate() throws { try from.checkAsSources() }
+    func validate() throws { try from.validateAsSources() }
 
     func run() throws {
         try log.use()

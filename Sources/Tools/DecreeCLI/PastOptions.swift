@@ -82,7 +82,7 @@ struct KeyOptions: ParsableArguments {
 
 extension [String] {
     /// Validates the values of `--from`.
-    func checkAsSources() throws {
+    func validateAsSources() throws {
         guard count == 1 || !contains(StandardStream.path) else { throw ValidationError("--from - does not go with another --from") }
     }
 }

@@ -24,7 +24,7 @@ struct Replace: ParsableCommand {
 
     func run() throws {
         try log.use()
-        var replacement = try Replacement(access: connection.access, node: node, waitSeconds: wait, beginsEmptyShards: empty)
+        var replacement = try NodeReplacement(access: connection.access, node: node, waitSeconds: wait, beginsEmptyShards: empty)
         try replacement.run()
     }
 }

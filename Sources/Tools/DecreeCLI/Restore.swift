@@ -54,7 +54,7 @@ struct Restore: ParsableCommand {
     @OptionGroup var log: LogOptions
 
     mutating func validate() throws {
-        try from.checkAsSources()
+        try from.validateAsSources()
         guard selection.filter.matchesAllNames else {
             if [out, node, data, config].allSatisfy({ $0 == nil }), !salvage { return }
             throw ValidationError(
@@ -76,13 +76,13 @@ struct Restore: ParsableCommand {
     private func restoreKeys(at point: RestorePoint) throws {
         let time = instant.absoluteTime(of: point)
         if let time, yes { printNow("if this is interrupted, run it again with --until \(time)") }
-        let restore = try KeyRestore(selection.filter, isOnlyMissing: onlyMissing, into: connection.access)
+        let restore = try KeyRestore(selection.filter, restoresOnlyMissing: onlyMissing, into: connection.access)
         let loss = try PastKeys.with(from, at: point, requiring: completeness.required(selection.filter)) { saved in
             let plan = try restore.plan(from: saved)
             plan.lines.forEach(printNow)
             guard !plan.isEmpty else { return }
             guard yes else { return printNow("NOTHING HAS CHANGED: run it again with --yes" + (time.map { " and --until \($0)" } ?? "")) }
-            try restore.carryOut(plan, from: saved)
+            try restore.execute(plan, from: saved)
         }
         if let loss { throw loss }
     }

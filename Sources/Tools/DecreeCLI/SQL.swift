@@ -49,7 +49,8 @@ struct SQL: ParsableCommand {
     func run() throws {
         guard let directory = directory ?? Variable.data.text else { throw ExitFailure.usage("name the directory of a node, or a backup") }
         let code = try SQLShell.run(
-            arguments, on: directory, at: instant.point, since: start.time, only: shard, isPartial: partial, readsLogs: writes)
+            arguments, on: directory, at: instant.point, since: start.time, selectedShards: shard, allowsPartialAnswer: partial,
+            readsLogs: writes)
         if code != 0 { throw ExitCode(code) }
     }
 }

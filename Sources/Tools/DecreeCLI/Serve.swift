@@ -34,7 +34,7 @@ struct Serve: AsyncParsableCommand {
     @Option(help: "The lowest level that is logged. By default notice.")
     var logLevel: LogSettings.Level?
 
-    private var isSingle: Bool { node.configurationPath == nil && join == nil }
+    private var isSingleNode: Bool { node.configurationPath == nil && join == nil }
 
     func run() async throws {
         let logSettings = LogSettings(form: try log.use(), level: try Variable.logLevel.value(unless: logLevel) ?? .notice)
@@ -42,20 +42,21 @@ struct Serve: AsyncParsableCommand {
         if let loopCount { try RunningNode.check(loopCount: loopCount) }
         guard node.directory != "" else { throw ExitFailure.usage("--data is empty: name the node's directory") }
         let local = node.local
-        if isSingle {
+        if isSingleNode {
             single.exportPassword()
             try SingleNode(local, try single.settings()).prepare()
         } else {
             try checkOptionsForFile()
         }
         if let join {
-            try JoinedCluster(access: login.access(endpoint: join), nodeName: local.name)
+            try ClusterJoin(access: login.access(endpoint: join), nodeName: local.name)
                 .fetchFile(to: local.configurationPath, directory: local.directory) {
                     LineOutput.standardError.write(LogLine.json($0) ?? "decree: \($0)")
                 }
         }
-        if !isSingle { local.warnOfUnusedPassword() }
-        let rule: LoginRule = try !isSingle ? .followsFiles : single.settings().login == .open ? .mayBeOpen : .keepsPassword
+        if !isSingleNode { local.warnOfUnusedPassword() }
+        let rule: PasswordPolicy =
+            try !isSingleNode ? .decidedByClusterFile : single.settings().login == .open ? .allowsNoPassword : .requiresPassword
         try await NodeProcess.run(
             configurationPath: local.configurationPath, nodeName: local.name, directory: local.directory, eventLoops: loopCount,
             stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, login: rule, restore: NodeRestore.recover)
@@ -63,7 +64,9 @@ struct Serve: AsyncParsableCommand {
 
     /// Checks the options of a start with a cluster file. Single-node variables are allowed, since an image sets some for all containers.
     private func checkOptionsForFile() throws(ExitFailure) {
-        if let option = single.firstGiven { throw .usage("\(option) does not go with a cluster file, which has the ports and the users") }
+        if let option = single.firstGivenOption {
+            throw .usage("\(option) does not go with a cluster file, which has the ports and the users")
+        }
         if node.name == nil { throw .usage("a cluster file needs this node's name: give --node or DECREE_NODE") }
         if node.directory == nil { throw .usage("a cluster file needs this node's directory: give --data or DECREE_DATA") }
     }

@@ -33,7 +33,7 @@ struct SingleNodeOptions: ParsableArguments {
     var noPassword: Bool = false
 
     /// The name of one of these options that was given on the command line. Nil if none was.
-    var firstGiven: String? {
+    var firstGivenOption: String? {
         let all: [(name: String, isGiven: Bool)] = [
             ("--bind", bind != nil), ("--port", port != nil), ("--http-port", httpPort != nil), ("--password", password != nil),
             ("--no-password", noPassword), ("--sentinel-port", sentinelPort != nil), ("--socket", socket != nil),

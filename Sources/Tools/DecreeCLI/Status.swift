@@ -29,13 +29,13 @@ struct Status: ParsableCommand {
             if let config { try .gather(configurationPath: config, connection.login.access(endpoint: "")) } else {
                 try .gather(from: connection.access, allowsOldReleases: true)
             }
-        StandardOutput.write(lines: json ? JSONText.of(status) + "\n" : advising(status.table(listsAll: all)))
+        StandardOutput.write(lines: json ? JSONText.of(status) + "\n" : addingLoginOptions(status.table(listsAll: all)))
         guard check, let worst = ClusterDiagnosis(status).findings(downSince: nil).first?.weight, worst != .passing else { return }
         throw ExitCode(worst == .failure ? 2 : 1)
     }
 
     /// Adds this command's login options to the commands that `text` suggests, since they need the same login.
-    private func advising(_ text: String) -> String {
-        text.replacing(/decree (?:recover|replace|trust)(?= --)/) { "\($0.0)\(connection.login.words)" }
+    private func addingLoginOptions(_ text: String) -> String {
+        text.replacing(/decree (?:recover|replace|trust)(?= --)/) { "\($0.0)\(connection.login.shellArguments)" }
     }
 }

@@ -34,6 +34,6 @@ struct Verify: ParsableCommand {
         }
         for line in verification.lines { printNow(line) }
         printNow(verification.summary)
-        return verification.passes
+        return verification.isIntactOrRepairable
     }
 }

@@ -20,7 +20,7 @@ struct ChangeFollower {
     private var changeCount: Int = 0
     /// The number of writes other than deletions. Those are not counted, since expiring keys cause them even in a source without clients.
     private var writeCount: Int = 0
-    private var slotCheckAt: ContinuousClock.Instant = .now
+    private var nextSlotCheckAt: ContinuousClock.Instant = .now
 
     init(_ reader: ImportReader, _ writer: ImportWriter, _ spool: ChangeSpool, snapshotPath: String) throws {
         self.reader = reader
@@ -39,17 +39,17 @@ struct ChangeFollower {
         while true {
             let count = writeCount
             let start: ContinuousClock.Instant = .now
-            let isWanted = cutOver.isWanted
-            try follow(link) { _ in start.duration(to: .now) > .milliseconds(isWanted ? 1000 : 100) }
-            if link.status.withLock({ $0.trouble == nil }) { try repair(link) }
-            if isWanted {
+            let isRequested = cutOver.isRequested
+            try follow(link) { _ in start.duration(to: .now) > .milliseconds(isRequested ? 1000 : 100) }
+            if link.status.withLock({ $0.disconnectReason == nil }) { try repair(link) }
+            if isRequested {
                 let end = try Self.end(of: link)
                 try follow(link) { $0 >= end }
             }
-            let isQuiet = isWanted && writeCount == count && writer.state.repair == nil
+            let isQuiet = isRequested && writeCount == count && writer.state.repair == nil
             if isQuiet, writer.state.share != nil { try writer.checkSlots(try link.server.slotOwnership(), of: link.server) }
             if cutOver.isDue(isQuiet: isQuiet) { return }
-            guard isWanted, writeCount != count else { continue }
+            guard isRequested, writeCount != count else { continue }
             busyRounds += 1
             if busyRounds == 3 { printNow("the cut-over waits: \(link.server.address) still takes writes. Stop its clients") }
         }
@@ -61,7 +61,7 @@ struct ChangeFollower {
         try follow(link) { $0 >= end }
         if try !repairs.changedKeys(since: repair, before: commands.offset).isEmpty {
             printNow("keys may have expired while the import stood still, so it copies the changed keys again")
-            let taken = try link.server.snapshot(to: snapshotPath) { [writer] _ in try writer.reviewTimes() }?.1
+            let taken = try link.server.snapshot(to: snapshotPath) { [writer] _ in try writer.reviewExpiries() }?.1
             defer { unlink(snapshotPath) }
             guard let taken, let own = writer.state.replication, taken.id == own.id, taken.offset - own.offset >= commands.offset else {
                 throw ExitFailure.unavailable("\(link.server.address) gives no snapshot that fits its changes. Run the command again")
@@ -77,10 +77,12 @@ struct ChangeFollower {
 
     /// The offset in the spool that the source has reached.
     private static func end(of link: ReplicaLink) throws -> Int {
-        let (own, trouble): (ImportState.Replication, String?) = link.status.withLock { ($0.replication, $0.trouble) }
+        let (own, disconnectReason): (ImportState.Replication, String?) = link.status.withLock { ($0.replication, $0.disconnectReason) }
         do throws(QueryError) {
             let current = try link.server.replication()
-            guard trouble == nil, current.id == own.id else { throw QueryError(trouble ?? "it has another replication ID") }
+            guard disconnectReason == nil, current.id == own.id else {
+                throw QueryError(disconnectReason ?? "it has another replication ID")
+            }
             return current.offset - own.offset
         } catch {
             throw ExitFailure.unavailable(
@@ -92,27 +94,27 @@ struct ChangeFollower {
     private mutating func follow(_ link: ReplicaLink, before end: Int = .max, until isOver: (_ offset: Int) -> Bool) throws {
         repeat {
             if let failure = link.status.withLock({ $0.failure }) { throw failure }
-            if writer.state.share != nil, slotCheckAt <= .now {
+            if writer.state.share != nil, nextSlotCheckAt <= .now {
                 // This check only warns the operator early, so it may go unanswered. The check at the cut-over must get an answer.
                 if let share = try? link.server.slotOwnership() { try writer.checkSlots(share, of: link.server) }
-                slotCheckAt = .now + .seconds(2)
+                nextSlotCheckAt = .now + .seconds(2)
             }
-            if case let name = link.server.address.description, !writer.state.isOf(name) {
+            if case let name = link.server.address.description, !writer.state.hasSource(name) {
                 writer.state.promotedSource = name
                 try writer.save()
                 printNow("goes on at the promoted replica \(name)")
             }
             let hasMore = try writeNextChanges(before: end)
             let offset = commands.offset
-            let trouble: String? = link.status.withLock { status in
+            let disconnectReason: String? = link.status.withLock { status in
                 writer.state.replication = status.replication
-                return status.trouble
+                return status.disconnectReason
             }
             let lag = spool.age(of: offset)
             let count = changeCount
             let behind = spool.end - offset
             progress.print(
-                trouble.map { "has lost the source, and tries again: \($0)" }
+                disconnectReason.map { "has lost the source, and tries again: \($0)" }
                     ?? "follows: \(counted(count, "change")) written, \(ThrottledProgressLine.sizeText(behind)) behind, lag \(ThrottledProgressLine.durationText(lag))"
             )
             if !hasMore, !isOver(offset) { spool.wait() }
@@ -142,8 +144,8 @@ struct ChangeFollower {
             }
         }
         try writer.flush()
-        try writer.reached(ImportPosition(part: part, offset: commands.offset), database: commands.database)
-        spool.removeFiles(before: writer.neededOffset)
+        try writer.recordProgress(ImportPosition(part: part, offset: commands.offset), database: commands.database)
+        spool.removeFiles(before: writer.oldestNeededOffset)
         return commands.offset >= limit
     }
 }

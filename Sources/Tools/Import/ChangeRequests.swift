@@ -8,10 +8,10 @@ import Foundation
 /// Redis propagates only commands that took effect, so their conditions are dropped. A command on several independent keys becomes one
 /// command per key, since the keys may be in different shards.
 struct ChangeRequests {
-    let times: HeldTimes
+    let times: HeldExpiryTimes
 
     /// The commands that can be split into several: the number of words before the first item, and the number of words per item.
-    private static let variadic: [String: (headCount: Int, groupCount: Int)] = [
+    private static let variadicLayouts: [String: (headCount: Int, groupCount: Int)] = [
         "RPUSH": (2, 1), "LPUSH": (2, 1), "RPUSHX": (2, 1), "LPUSHX": (2, 1), "SADD": (2, 1), "SREM": (2, 1), "ZREM": (2, 1),
         "HDEL": (2, 1),
         "HSET": (2, 2), "HMSET": (2, 2), "XDEL": (2, 1), "XACK": (3, 1), "PFADD": (2, 1),
@@ -43,7 +43,7 @@ struct ChangeRequests {
         case ("HEXPIRE", 6...), ("HPEXPIRE", 6...), ("HEXPIREAT", 6...), ("HPEXPIREAT", 6...):
             let arguments = [words[1], try time(words[2], of: String(name.dropFirst()), isForField: true)] + words[3...]
             let needsScript = times.hasLateFields && ["GT", "LT"].contains(words[3].uppercasedText)
-            let head = needsScript ? ["EVAL", HeldTimes.comparingScript, "1"] : ["HPEXPIREAT"]
+            let head = needsScript ? ["EVAL", HeldExpiryTimes.conditionalFieldExpiryScript, "1"] : ["HPEXPIREAT"]
             return [head.map(Bytes.init(word:)) + arguments]
         case ("HSETEX", 6...), ("HGETEX", 5...):
             let fields = words[2...].firstIndex { $0.uppercasedText == "FIELDS" } ?? 2
@@ -55,15 +55,16 @@ struct ChangeRequests {
         // Up to Redis 7.0, this is the only record that a group has read a new entry. Decree's `XCLAIM` ignores `LASTID`.
         case ("XCLAIM", 14) where words[12].uppercasedText == "LASTID" && words[13] == words[5] && words[9].integer == 1:
             return [words, [Bytes(word: "XGROUP"), Bytes(word: "SETID"), words[1], words[2], words[13]]]
-        case ("FUNCTION", 3...): return [repeatable(function: words)]
+        case ("FUNCTION", 3...): return [idempotent(function: words)]
         case ("ZADD", 4...):
             let options: Set<String> = ["NX", "XX", "GT", "LT", "CH", "INCR"]
-            return cut(words, headCount: 2 + words[2...].prefix { options.contains($0.uppercasedText) }.count, groupCount: 2)
-        default: return Self.variadic[name].map { cut(words, headCount: $0.headCount, groupCount: $0.groupCount) } ?? [words]
+            return splitCommand(words, headCount: 2 + words[2...].prefix { options.contains($0.uppercasedText) }.count, groupCount: 2)
+        default:
+            return Self.variadicLayouts[name].map { splitCommand(words, headCount: $0.headCount, groupCount: $0.groupCount) } ?? [words]
         }
     }
 
-    private func cut(_ words: [Bytes], headCount: Int, groupCount: Int) -> [[Bytes]] {
+    private func splitCommand(_ words: [Bytes], headCount: Int, groupCount: Int) -> [[Bytes]] {
         guard words.count > headCount + groupCount else { return [words] }
         return words[headCount...].slices(groupCount: groupCount).map { Array(words[..<headCount] + $0) }
     }
@@ -147,7 +148,7 @@ struct ChangeRequests {
     }
 
     /// Makes a `FUNCTION` command idempotent. Libraries are changed outside of transactions, so it may be sent twice.
-    private func repeatable(function words: [Bytes]) -> [Bytes] {
+    private func idempotent(function words: [Bytes]) -> [Bytes] {
         switch words[1].uppercasedText {
         case "LOAD": [words[0], words[1], Bytes(word: "REPLACE"), words[words.count - 1]]
         case "RESTORE" where words.last?.uppercasedText != "FLUSH": Array(words[..<3]) + [Bytes(word: "REPLACE")]

@@ -43,13 +43,13 @@ final class ChangeSpool: Sendable {
             end = offset
         }
         self.folder = folder
-        files = Mutex(Files(starts: starts, descriptor: try Self.opened(starts[starts.count - 1], in: folder), end: end))
+        files = Mutex(Files(starts: starts, descriptor: try Self.openFile(starts[starts.count - 1], in: folder), end: end))
         files.withLock { $0.arrivals = [(end, .now)] }
     }
 
     deinit { files.withLock { _ = close($0.descriptor) } }
 
-    private static func opened(_ start: Int, in folder: String) throws(ExitFailure) -> Int32 {
+    private static func openFile(_ start: Int, in folder: String) throws(ExitFailure) -> Int32 {
         let descriptor = open(path(start, in: folder), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path(start, in: folder)) }
         // Make the name durable now, so that a crash can't keep a later file and lose this one.
@@ -60,7 +60,7 @@ final class ChangeSpool: Sendable {
     var end: Int { files.withLock { $0.end } }
 
     /// The replication ID and base offset since the last failover. They are saved before the new primary's bytes are appended.
-    var newOrigin: ImportState.Replication? { try? ImportFolder.read(Self.originPath(in: folder)) }
+    var originSinceFailover: ImportState.Replication? { try? ImportFolder.read(Self.originPath(in: folder)) }
 
     func save(origin: ImportState.Replication) throws(ExitFailure) {
         guard files.withLock({ fsync($0.descriptor) }) == 0 else { throw OutputFile.failure("sync", folder) }
@@ -72,7 +72,7 @@ final class ChangeSpool: Sendable {
             if files.end - files.starts[files.starts.count - 1] >= Self.fileBytesMax {
                 // Sync the full file, since a crash may truncate only the last one.
                 guard fsync(files.descriptor) == 0 else { throw OutputFile.failure("sync", folder) }
-                close(exchange(&files.descriptor, with: try Self.opened(files.end, in: folder)))
+                close(exchange(&files.descriptor, with: try Self.openFile(files.end, in: folder)))
                 files.starts.append(files.end)
             }
             try OutputFile.write(bytes, to: files.descriptor, named: folder)

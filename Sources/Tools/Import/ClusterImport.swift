@@ -103,17 +103,17 @@ package final class ClusterImport {
 
     /// Makes a reader. Its closure captures `self` unowned, since the import's writer retains the closure. No reader outlives the import.
     private func reader(isHolding: Bool, isMerging: Bool) -> ImportReader {
-        ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldTimes(isHolding: isHolding)) { [unowned self] in
+        ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldExpiryTimes(isHolding: isHolding)) { [unowned self] in
             try refuse($0, $1)
         }
     }
 
-    private static func stop(at failure: String) -> ExitFailure {
+    private static func unsupportedFailure(at failure: String) -> ExitFailure {
         .configuration("can't take \(failure). To go on without it, run this again with --skip-unsupported")
     }
 
     private func refuse(_ subject: String, _ reason: String) throws {
-        guard options.skipsUnsupported || writer == nil else { throw Self.stop(at: "\(subject): \(reason)") }
+        guard options.skipsUnsupported || writer == nil else { throw Self.unsupportedFailure(at: "\(subject): \(reason)") }
         printNow("can't take \(subject): \(reason)")
         refusedCount += 1
         writer?.state.skippedCount += 1
@@ -141,17 +141,17 @@ package final class ClusterImport {
                 try SourceHistory(named: server, state: state).checkRunningImport()
             }
             printNow("waits for the running import to cut over")
-            try folder.askForCutOver()
+            try folder.requestCutOver()
             guard folder.hasImport else { throw ExitFailure.unavailable("the other import has ended: see its output") }
         }
         do {
             if case .server(let server) = source, var whole = try RedisClusterImport(server, folder, target, options) {
                 return try report(skippedCount: try whole.run(), missing: [])
             }
-            try RedisClusterImport.vacate(folder, options)
+            try RedisClusterImport.clearForOtherImport(folder, options)
             let missing = try run(from: try options.state(in: folder), folder)
             // If another process requested the cut-over, keep the folder: that process reads the result from the state.
-            if options.cutsOver || !folder.isCutOverAskedFor { folder.remove() }
+            if options.cutsOver || !folder.isCutOverRequested { folder.remove() }
             try report(skippedCount: writer?.state.skippedCount ?? 0, missing: missing)
         } catch {
             // Remove the folder if this run wrote nothing and it held no earlier import.
@@ -180,19 +180,19 @@ package final class ClusterImport {
     }
 
     /// Validates the saved state of an import that resumes, or creates the state of a new one.
-    private func checked(_ state: ImportState?, source: String) throws -> ImportState {
+    private func validatedState(_ state: ImportState?, source: String) throws -> ImportState {
         if let state {
-            guard state.isOf(source), state.cluster == target.cluster.name else {
+            guard state.hasSource(source), state.cluster == target.cluster.name else {
                 throw ExitFailure.configuration(
                     "\(folderPath) has an unfinished import of \(state.source) into \(state.cluster), and this one is of \(source): "
                         + "name another --data, or end that one with --cut-over or --abandon")
             }
-            if state.hasMovedSlots == true { throw SlotOwnership.moved(at: source) }
-            if let failure = state.failure, !options.skipsUnsupported { throw Self.stop(at: failure) }
+            if state.hasMovedSlots == true { throw SlotOwnership.slotsMovedFailure(at: source) }
+            if let failure = state.failure, !options.skipsUnsupported { throw Self.unsupportedFailure(at: failure) }
             if state.phase != .finished { printNow("goes on with the import in \(folderPath)") }
             return state
         }
-        try options.checkBeginning(in: folderPath, target)
+        try options.requireMayBegin(in: folderPath, target)
         return ImportState(
             id: String(UInt32.random(in: .min ... .max), radix: 16), source: source, cluster: target.cluster.name,
             isMerging: options.merges,
@@ -222,7 +222,7 @@ package final class ClusterImport {
             folder.remove()
             throw refusal
         }
-        if writer.state.phase != .finished { try writer.watchTimes() }
+        if writer.state.phase != .finished { try writer.openExpiryWatch() }
         return writer
     }
 
@@ -232,7 +232,7 @@ package final class ClusterImport {
 
     private func load(_ files: [SourceFile], _ earlier: ImportState?, _ folder: ImportFolder) throws {
         let name = Self.name(of: files)
-        let state = try checked(earlier, source: name)
+        let state = try validatedState(earlier, source: name)
         let surveys = try survey(files, by: reader(isHolding: false, isMerging: state.isMerging))
         let reader = reader(isHolding: surveys.contains { $0.commandCount > 0 }, isMerging: state.isMerging)
         let writer = try begin(state, folder, reader)
@@ -254,7 +254,7 @@ package final class ClusterImport {
     private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
         guard member != nil else { return try SourceHistory(named: server, state: state).adopted() }
         var adopted = state
-        if !state.isOf(server.address.description) { adopted.promotedSource = server.address.description }
+        if !state.hasSource(server.address.description) { adopted.promotedSource = server.address.description }
         return adopted
     }
 
@@ -264,7 +264,7 @@ package final class ClusterImport {
         if state.share == nil { state.migrationCount = try? server.migrationCount() }
         folder.removeState()
         guard let (stream, replication) = try snapshot(of: server, to: folder.snapshotPath) else {
-            try SourceScan.first(of: server, to: folder.snapshotPath).found.save(to: folder.digestsPath(ofScan: 1))
+            try SourceScan.first(of: server, to: folder.snapshotPath).digests.save(to: folder.digestsPath(ofScan: 1))
             state.scanCount = 1
             state.replication = try? server.replication()
             return nil
@@ -278,7 +278,7 @@ package final class ClusterImport {
     }
 
     private func follow(_ server: SourceServer, _ earlier: ImportState?, _ folder: ImportFolder) throws {
-        var state = try checked(try earlier.map { try adopting(server, $0) }, source: server.address.description)
+        var state = try validatedState(try earlier.map { try adopting(server, $0) }, source: server.address.description)
         let start = earlier == nil ? ScanFollower.Start(server) : nil
         let stream = earlier == nil ? try fetch(from: server, for: &state, folder) : nil
         let reader = reader(isHolding: state.scanCount == nil, isMerging: state.isMerging)
@@ -317,8 +317,8 @@ package final class ClusterImport {
         let writer = try begin(state, folder, reader)
         if !isCopied {
             try copy(files, surveys, reader, writer)
-            writer.state.repair?.database = files[0].streamDatabase
-            try writer.reached(ImportPosition(part: ChangeFollower.firstPart), database: files[0].streamDatabase)
+            writer.state.repair?.database = files[0].replicationDatabase
+            try writer.recordProgress(ImportPosition(part: ChangeFollower.firstPart), database: files[0].replicationDatabase)
             try writer.save()
             unlink(folder.snapshotPath)
             printNow("has copied the snapshot in \(ThrottledProgressLine.durationText(startedAt.duration(to: .now)))")
@@ -373,9 +373,9 @@ package final class ClusterImport {
         }
         if let state {
             try ending.abandon(state, of: name, in: folder)
-        } else if case let parts = try RedisClusterImport.parts(of: folder), !parts.isEmpty {
+        } else if case let primaryFolders = try RedisClusterImport.primaryFolders(of: folder), !primaryFolders.isEmpty {
             try RedisClusterImport.check(source, fits: folder)
-            for part in parts { if let state = try part.readState() { try ending.abandon(state, of: state.source, in: part) } }
+            for part in primaryFolders { if let state = try part.readState() { try ending.abandon(state, of: state.source, in: part) } }
             try RedisClusterImport.remove(from: folder)
             name = "the Redis Cluster"
         } else if try !ending.abandonClaims(where: { $0.source == name || $0.isInCluster(of: share) }) {

@@ -41,7 +41,7 @@ struct CommandReader {
             case "MULTI": transaction = transaction ?? []
             case "EXEC": ready = transaction.take() ?? []
             case "SELECT":
-                guard words.count == 2, let number = words[1].integer else { throw damage(at: begin, "SELECT has no number") }
+                guard words.count == 2, let number = words[1].integer else { throw damageFailure(at: begin, "SELECT has no number") }
                 scanned.database = number
             default:
                 let command = Command(offset: begin, database: scanned.database, words: words)
@@ -58,7 +58,7 @@ struct CommandReader {
     private mutating func nextWords() throws -> [Bytes]? {
         while true {
             if start < buffer.count {
-                guard "*#\n".utf8.contains(buffer[start]) else { throw damage(at: scanned.offset, "no command begins there") }
+                guard "*#\n".utf8.contains(buffer[start]) else { throw damageFailure(at: scanned.offset, "no command begins there") }
                 if let words = try scan() {
                     let isAnnotation = buffer[start] == UInt8(ascii: "#")
                     start += scanner.position
@@ -79,7 +79,7 @@ struct CommandReader {
 
     private mutating func scan() throws -> [Bytes]? {
         do { return try Self.scan(buffer[start...], &scanner) } catch {
-            throw damage(at: scanned.offset, (error as? ProtocolError)?.text ?? "\(error)")
+            throw damageFailure(at: scanned.offset, (error as? ProtocolError)?.text ?? "\(error)")
         }
     }
 
@@ -93,7 +93,7 @@ struct CommandReader {
         }
     }
 
-    private func damage(at offset: Int, _ reason: String) -> ExitFailure {
+    private func damageFailure(at offset: Int, _ reason: String) -> ExitFailure {
         .inputOutput("\(name) is damaged at byte \(offset): \(reason). Take another copy")
     }
 

@@ -6,11 +6,11 @@ struct CutOver {
     let folder: String
     let member: PrimaryGroup.Member?
 
-    var isWanted: Bool { isOnCommandLine || member?.isEnding == true || ImportFolder.isCutOverAskedFor(in: folder) }
+    var isRequested: Bool { isOnCommandLine || member?.isEnding == true || ImportFolder.isCutOverRequested(in: folder) }
 
     /// Returns whether to cut over now. `isQuiet` means that the source gets no writes, and that the cluster has all its changes.
     func isDue(isQuiet: Bool) -> Bool {
-        let isReady = isQuiet && isWanted
+        let isReady = isQuiet && isRequested
         return (member?.report(isQuiet: isReady) ?? true) && isReady
     }
 }

@@ -4,7 +4,7 @@ import Foundation
 
 /// The keys to which an import has given a TTL.
 ///
-/// The application waits while the cut-over releases held times (see `HeldTimes`), so few times should be held. A key therefore gets its
+/// The application waits while the cut-over releases held times (see `HeldExpiryTimes`), so few times should be held. A key therefore gets its
 /// true expiry time as long as that is far away. The list tracks when such a key has to be held, and which keys the cut-over has to
 /// release. It may have too many keys, but never too few.
 ///
@@ -27,7 +27,7 @@ package final class ExpiryList {
     }
 
     /// How long before its expiry a key is held.
-    private static let leadMilliseconds: Int64 = 300_000
+    private static let holdAheadMilliseconds: Int64 = 300_000
     /// How far a shard's time may be ahead of a node's clock.
     private static let skewMilliseconds: Int64 = 60_000
     private static let reviewMilliseconds: Int64 = 10_000
@@ -36,17 +36,17 @@ package final class ExpiryList {
     package private(set) var isComplete: Bool = true
     private let path: String
     private let band: Range<Int64>
-    private let counts: Range<Int>
+    private let keyCountRange: Range<Int>
     private var entries: [Key: Entry] = [:]
     private var firstExpiry: Int64 = .max
     private var unsaved = ByteWriter()
     private var recordCount: Int = 0
 
-    /// While the key count is outside `counts`, all expiry times are held: few keys are quick to release, and many take too much memory.
-    package init(path: String, isNew: Bool, band: Range<Int64>, counts: Range<Int> = 1000..<4_000_000) throws {
+    /// While the key count is outside `keyCountRange`, all expiry times are held: few keys are quick to release, and many take too much memory.
+    package init(path: String, isNew: Bool, band: Range<Int64>, keyCountRange: Range<Int> = 1000..<4_000_000) throws {
         self.path = path
         self.band = band
-        self.counts = counts
+        self.keyCountRange = keyCountRange
         if !isNew {
             guard let data = FileManager.default.contents(atPath: path) else {
                 throw ExitFailure.inputOutput("\(path) is missing: \(ImportState.startOverAdvice)")
@@ -54,7 +54,7 @@ package final class ExpiryList {
             data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
                 var reader = ByteReader(bytes)
                 // Ignore a truncated last record: no request has relied on it.
-                while let (key, entry) = try? Self.record(&reader) { entries[key] = entry == Entry() ? nil : entry }
+                while let (key, entry) = try? Self.readRecord(&reader) { entries[key] = entry == Entry() ? nil : entry }
             }
         }
         endReview()
@@ -70,13 +70,13 @@ package final class ExpiryList {
     // MARK: - Requests
 
     /// Records the held expiry time in `words`, or replaces it by the true time if that is far away. Call `save` before sending `words`.
-    package func note(_ words: inout [Bytes], keys: [Key], at now: Int64) {
+    package func recordExpiry(_ words: inout [Bytes], keys: [Key], at now: Int64) {
         switch words[0].uppercasedText {
-        case "SET" where words.count == 5: note(time: &words[4], of: keys[0], at: now)
-        case "PEXPIREAT": note(time: &words[2], of: keys[0], at: now)
+        case "SET" where words.count == 5: recordExpiry(time: &words[4], of: keys[0], at: now)
+        case "PEXPIREAT": recordExpiry(time: &words[2], of: keys[0], at: now)
         // The times of fields are always held, since the conditions `GT` and `LT` compare them.
         case "HPEXPIREAT", "HSETEX", "HGETEX":
-            add(Entry(reviewAt: now + Self.leadMilliseconds, hasHeldFields: true), to: keys[0])
+            add(Entry(reviewAt: now + Self.holdAheadMilliseconds, hasHeldFields: true), to: keys[0])
         case "RENAME", "RENAMENX", "COPY", "MOVE":
             var joined = Entry()
             for case let entry? in keys.map({ entries[$0] }) { joined.add(entry) }
@@ -87,10 +87,10 @@ package final class ExpiryList {
         }
     }
 
-    private func note(time word: inout Bytes, of key: Key, at now: Int64) {
+    private func recordExpiry(time word: inout Bytes, of key: Key, at now: Int64) {
         guard let held = word.integer, band ~= held else { return }
         let time = held - band.lowerBound
-        guard time > now + Self.leadMilliseconds, counts ~= entries.count else {
+        guard time > now + Self.holdAheadMilliseconds, keyCountRange ~= entries.count else {
             return add(Entry(reviewAt: time + Self.reviewMilliseconds, isHeld: true), to: key)
         }
         word = Bytes(word: time)
@@ -98,7 +98,7 @@ package final class ExpiryList {
     }
 
     private func add(_ addition: Entry, to key: Key) {
-        guard var entry = entries[key] ?? (entries.count < counts.upperBound ? Entry() : nil) else { return isComplete = false }
+        guard var entry = entries[key] ?? (entries.count < keyCountRange.upperBound ? Entry() : nil) else { return isComplete = false }
         entry.add(addition)
         set(entry, for: key)
     }
@@ -107,12 +107,12 @@ package final class ExpiryList {
 
     /// The keys whose times have to be read from the cluster.
     package func dueKeys(at now: Int64) -> [Key] {
-        entries.compactMap { $1.expiresAt <= now + Self.leadMilliseconds || $1.reviewAt <= now ? $0 : nil }
+        entries.compactMap { $1.expiresAt <= now + Self.holdAheadMilliseconds || $1.reviewAt <= now ? $0 : nil }
     }
 
     /// Holds a key that expires soon. `time` is its `PEXPIRETIME`. Returns the held time to write after `save`, or nil if none is needed.
     package func hold(_ key: Key, expiringAt time: Int64, at now: Int64) -> Int64? {
-        guard time > 0, time <= now + Self.leadMilliseconds else { return nil }
+        guard time > 0, time <= now + Self.holdAheadMilliseconds else { return nil }
         add(Entry(isHeld: true), to: key)
         return time + band.lowerBound
     }
@@ -125,7 +125,9 @@ package final class ExpiryList {
         } else if time > 0 {
             entry.expiresAt = time
         }
-        if time != -2, entries[key]?.hasHeldFields == true { entry.add(Entry(reviewAt: now + Self.leadMilliseconds, hasHeldFields: true)) }
+        if time != -2, entries[key]?.hasHeldFields == true {
+            entry.add(Entry(reviewAt: now + Self.holdAheadMilliseconds, hasHeldFields: true))
+        }
         set(entry, for: key)
     }
 
@@ -149,7 +151,7 @@ package final class ExpiryList {
         recordCount += 1
     }
 
-    private static func record(_ reader: inout ByteReader) throws -> (Key, Entry) {
+    private static func readRecord(_ reader: inout ByteReader) throws -> (Key, Entry) {
         let key = try reader.readCounted()
         let entry = try Entry(
             expiresAt: reader.read(), reviewAt: reader.read(), isHeld: reader.readFlag("a held key"),

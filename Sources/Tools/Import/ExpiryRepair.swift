@@ -12,7 +12,7 @@ struct ExpiryRepair {
 
     /// The keys that the stream changes between the repair's offset and `end`. Deletions need no repair, and are left out.
     func changedKeys(since repair: ImportState.Repair, before end: Int) throws -> Set<Key> {
-        let silent = ImportReader(limits: reader.limits, times: HeldTimes(isHolding: false)) { _, _ in }
+        let silent = ImportReader(limits: reader.limits, times: HeldExpiryTimes(isHolding: false)) { _, _ in }
         var commands = CommandReader(
             name: "the source's stream", at: repair.offset, database: repair.database, read: spool.bytes)
         var keys: Set<Key> = []
@@ -31,7 +31,7 @@ struct ExpiryRepair {
         var position = ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset)
         let database = writer.state.database
         writer.state.repair?.streamDatabase = database
-        try writer.reached(position, database: database)
+        try writer.recordProgress(position, database: database)
         try writer.save()
         func send(_ words: [Bytes], in database: Database) throws {
             position.index += 1
@@ -42,7 +42,7 @@ struct ExpiryRepair {
             guard case .key(let key) = item else { return }
             guard let database = try? ImportLimits.database(key.database), keys.contains(database.stored(key.name)) else {
                 _ = try file.readValue(of: key) { _ in }
-                return try writer.reviewTimes()
+                return try writer.reviewExpiries()
             }
             try reader.read(key, from: &file, replaces: false) { try send($0, in: database) }
         }
@@ -54,7 +54,7 @@ struct ExpiryRepair {
     func returnToStream() throws {
         guard let database = writer.state.repair?.streamDatabase else { return }
         writer.state.repair?.streamDatabase = nil
-        try writer.reached(ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset), database: database)
+        try writer.recordProgress(ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset), database: database)
         try writer.save()
     }
 }

@@ -2,17 +2,17 @@ import DecreeClient
 import DecreeRESP
 import DecreeRows
 
-/// Postpones the expiry of the keys in an `ExpiryList` shortly before it is due (see `HeldTimes`), and detects keys that it missed.
+/// Postpones the expiry of the keys in an `ExpiryList` shortly before it is due (see `HeldExpiryTimes`), and detects keys that it missed.
 final class ExpiryWatch {
-    private static let interval: Duration = .seconds(10)
+    private static let reviewInterval: Duration = .seconds(10)
 
     let list: ExpiryList
     private let target: ImportTarget
     private var reviewAt: ContinuousClock.Instant = .now
     /// How many milliseconds the node's clock is ahead of this machine's.
-    private var lead: Int64 = 0
+    private var nodeClockLeadMilliseconds: Int64 = 0
 
-    private var now: Int64 { ValueComparison.now + lead }
+    private var now: Int64 { ValueComparison.now + nodeClockLeadMilliseconds }
 
     init(_ list: ExpiryList, _ target: ImportTarget) throws {
         self.list = list
@@ -22,15 +22,15 @@ final class ExpiryWatch {
 
     private func readClock() throws {
         let seconds = try target.ask([[Bytes(word: "TIME")]], in: .first)[0].items.first?.bulk?.integer
-        if let seconds, 0..<1 << 40 ~= seconds { lead = seconds * 1000 - ValueComparison.now }
+        if let seconds, 0..<1 << 40 ~= seconds { nodeClockLeadMilliseconds = seconds * 1000 - ValueComparison.now }
     }
 
     /// Records the TTLs of requests that are about to be sent, and may rewrite them.
-    func note(_ requests: inout [ImportRequest], of writer: ImportWriter) throws {
+    func recordExpiry(_ requests: inout [ImportRequest], of writer: ImportWriter) throws {
         let now = now
         for index in requests.indices {
             let keys = requests[index].storedKeys
-            list.note(&requests[index].words, keys: keys, at: now)
+            list.recordExpiry(&requests[index].words, keys: keys, at: now)
         }
         try list.save()
         guard !list.isComplete, writer.state.listsAllHeldKeys == true else { return }
@@ -56,7 +56,7 @@ final class ExpiryWatch {
         try ImportTarget.forEachPage(of: list.dueKeys(at: now)) { names, database in try review(names, in: database, writer) }
         list.endReview()
         try list.save()
-        reviewAt = .now + Self.interval
+        reviewAt = .now + Self.reviewInterval
     }
 
     private func review(_ names: [Bytes], in database: Database, _ writer: ImportWriter) throws {
@@ -72,7 +72,7 @@ final class ExpiryWatch {
             guard let held = list.hold(database.stored(name), expiringAt: times[index], at: now) else { continue }
             times[index] = held
             let words = [Bytes(word: "PEXPIREAT"), name, Bytes(word: held)]
-            requests.append(ImportRequest(position: .repeatable, database: database, words: words, key: name))
+            requests.append(ImportRequest(position: .idempotent, database: database, words: words, key: name))
         }
         try list.save()
         try writer.write(requests)

@@ -13,11 +13,11 @@ struct HandshakeFailure {
     /// Returns a more helpful error if it can. `cause` is the TLS library's error, which names TLS alerts only in its text.
     func explain(_ error: QueryError, _ cause: (any Error)?) -> QueryError {
         guard let authority = access.authorityPath else {
-            return error.kind == .silence ? error : QueryError("\(error). If it expects TLS, write rediss://")
+            return error.kind == .timeout ? error : QueryError("\(error). If it expects TLS, write rediss://")
         }
         let text = cause.map { "\($0)" } ?? ""
         if text.contains("ALERT_PROTOCOL_VERSION") { return QueryError("\(address) speaks neither TLS 1.2 nor TLS 1.3") }
-        let chain = error.kind == .silence ? [] : serverChain()
+        let chain = error.kind == .timeout ? [] : serverChain()
         guard let leaf = chain.first else {
             return QueryError("\(address) shows no certificate. If it does not use TLS, write redis://, without --source-tls")
         }

@@ -7,7 +7,7 @@ import DecreeRows
 import DecreeSharding
 import Foundation
 
-/// The imports of a cluster that hold times (see `HeldTimes`). The list is a key of the cluster, since they may run on different machines.
+/// The imports of a cluster that hold times (see `HeldExpiryTimes`). The list is a key of the cluster, since they may run on different machines.
 ///
 /// Each held time belongs to one import: two imports share a band only if their sources have different slots of one Redis Cluster.
 struct ImportClaims {
@@ -43,7 +43,7 @@ struct ImportClaims {
         """
 
     /// Serializes the imports of one process, so that they do not make each other retry.
-    private static let turns = NSLock()
+    private static let updateLock = NSLock()
 
     let key: Bytes
     private let target: ImportTarget
@@ -81,7 +81,7 @@ struct ImportClaims {
             throw .configuration("\(other.source) is being imported with another --data: go on with that import, or end it with --abandon")
         }
         if isSibling, other.slots != [], state.share?.others.contains(where: { $0.slots == other.slots }) == false {
-            throw SlotOwnership.moved(at: other.source)
+            throw SlotOwnership.slotsMovedFailure(at: other.source)
         }
         guard state.isMerging || state.band != nil else {
             throw .configuration("the cluster has an import of \(other.source) already: add to it with --merge")
@@ -90,7 +90,7 @@ struct ImportClaims {
 
     /// Chooses a band. No import joins a band whose times are being released, since the release would not know about it.
     private static func band(for state: ImportState, beside others: [Claim]) throws(ExitFailure) -> Range<Int64> {
-        let wanted = state.band.map { [$0] } ?? HeldTimes.bands
+        let wanted = state.band.map { [$0] } ?? HeldExpiryTimes.bands
         for band in wanted where others.allSatisfy({ $0.band != band || $0.phase == .writing && $0.isInCluster(of: state.share) }) {
             return band
         }
@@ -125,8 +125,8 @@ struct ImportClaims {
     /// Updates the claims by compare-and-set. `body` runs again if another import was faster, or if a reply is lost. In the latter case it
     /// may see its own change.
     private func change<Value>(_ body: (inout [Claim]) throws -> Value) throws -> Value {
-        Self.turns.lock()
-        defer { Self.turns.unlock() }
+        Self.updateLock.lock()
+        defer { Self.updateLock.unlock() }
         return try target.retrying { _ in
             let stored = try target.attempt([[Bytes(word: "LRANGE"), key, Bytes(word: 0), Bytes(word: -1)]], in: .first)[0]
             if let error = stored.errorText { throw QueryError(reply: error) }
@@ -147,7 +147,7 @@ struct ImportClaims {
 
     private func decode(_ bytes: Bytes) throws -> [Claim] {
         let claims = try? JSONDecoder().decode([Claim].self, from: Data(bytes))
-        guard let claims, claims.allSatisfy({ HeldTimes.bands.contains($0.band) }) else {
+        guard let claims, claims.allSatisfy({ HeldExpiryTimes.bands.contains($0.band) }) else {
             throw ExitFailure.configuration("the key \(KeyText.quoted(key)) is not the list that imports keep there: rename it")
         }
         return claims

@@ -27,7 +27,7 @@ struct ImportCleanup {
     }
 
     func abandon(_ state: ImportState, of source: String, in folder: ImportFolder) throws {
-        guard state.isOf(source), state.cluster == target.cluster.name else {
+        guard state.hasSource(source), state.cluster == target.cluster.name else {
             throw ExitFailure.configuration("\(folder.path) has an import of \(state.source) into \(state.cluster): name another --data")
         }
         let claims = try ImportClaims(target, key: state.claimsKey)
@@ -48,7 +48,7 @@ struct ImportCleanup {
 
     private func abandon(_ id: String, holding band: Range<Int64>?, _ claims: ImportClaims) throws {
         let name = Bytes(word: "\(ImportWriter.markerName)\(id):")
-        for (database, _) in try target.sizes() {
+        for (database, _) in try target.keyCountsByDatabase() {
             try target.forEachPageOfKeys(in: database) { keys in
                 let markers = keys.filter { $0.firstRange(of: name) != nil }
                 _ = try target.ask(markers.map { [Bytes(word: "DEL"), $0] }, in: database)
@@ -64,7 +64,7 @@ struct ImportCleanup {
             throw ExitFailure.unavailable("the TTLs can't be told from those of the import of \(other.source): end that one first")
         }
         var progress = ThrottledProgressLine()
-        try TimeRelease(target: target, band: band, others: others, includesFields: includesFields).run(list) {
+        try HeldExpiryRelease(target: target, band: band, others: others, includesFields: includesFields).run(list) {
             progress.print("has looked at the TTLs of \(counted($0, "key"))")
         }
     }

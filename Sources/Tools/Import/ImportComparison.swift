@@ -8,7 +8,7 @@ import DecreeRows
 
 /// `decree import --check`: compares a snapshot with the cluster, key by key and element by element.
 final class ImportComparison {
-    private struct Asked {
+    private struct PendingQuestion {
         let key: RDBFileReader.Key
         let question: ValueComparison.Question
         /// Whether this is the key's last question, the one about its expiry.
@@ -22,7 +22,7 @@ final class ImportComparison {
     private let target: ImportTarget
     private let allowsOtherKeys: Bool
     private var progress = ThrottledProgressLine()
-    private var batch: [Asked] = []
+    private var batch: [PendingQuestion] = []
     private var batchByteCount: Int = 0
     /// The first difference found for the key that is being compared.
     private var difference: String?
@@ -56,7 +56,7 @@ final class ImportComparison {
         }
         try flush()
         try compare(libraries)
-        for (database, count) in try target.sizes() where !allowsOtherKeys && count != foundCounts[UInt64(database.number)] {
+        for (database, count) in try target.keyCountsByDatabase() where !allowsOtherKeys && count != foundCounts[UInt64(database.number)] {
             try findOtherKeys(in: database, than: files)
         }
         printNow(
@@ -76,9 +76,9 @@ final class ImportComparison {
         throw ExitFailure.usage("--check can't replay the commands of an AOF: start a Redis with it, and name that with --from")
     }
 
-    private func report(_ subject: String, _ text: String) {
+    private func report(_ messageSubject: String, _ text: String) {
         differenceCount += 1
-        if differenceCount <= Self.linesMax { printNow("\(subject) \(text)") }
+        if differenceCount <= Self.linesMax { printNow("\(messageSubject) \(text)") }
     }
 
     private func compare(_ key: RDBFileReader.Key, _ reader: inout RDBFileReader, hasExactTimes: Bool) throws {
@@ -89,18 +89,18 @@ final class ImportComparison {
         let hasDatabase = key.database < Database.count
         let foreign: String? = try reader.readValue(of: key) { chunk in
             for question in value.questions(about: chunk) where hasDatabase {
-                try add(Asked(key: key, question: question, isLast: false), byteCount: chunk.byteCount)
+                try add(PendingQuestion(key: key, question: question, isLast: false), byteCount: chunk.byteCount)
             }
         }
-        guard hasDatabase else { return report(ImportRequest.subject(key: key.name, in: key.database), "is missing") }
-        if let question = value.lengthQuestion { try add(Asked(key: key, question: question, isLast: false)) }
+        guard hasDatabase else { return report(ImportRequest.messageSubject(key: key.name, in: key.database), "is missing") }
+        if let question = value.lengthQuestion { try add(PendingQuestion(key: key, question: question, isLast: false)) }
         let expiry = value.expiryQuestion(key.expiresAt)
         let last: ValueComparison.Question =
             foreign.map { text in .init(words: expiry.words) { _ in "has \(text) in the source" } } ?? expiry
-        try add(Asked(key: key, question: last, isLast: true))
+        try add(PendingQuestion(key: key, question: last, isLast: true))
     }
 
-    private func add(_ asked: Asked, byteCount: Int = 0) throws {
+    private func add(_ asked: PendingQuestion, byteCount: Int = 0) throws {
         if batch.count >= 1000 || batchByteCount >= 1 << 20 || batch.last?.key.database != asked.key.database { try flush() }
         batch.append(asked)
         batchByteCount += byteCount
@@ -110,16 +110,16 @@ final class ImportComparison {
         guard let first = batch.first else { return }
         let replies = try target.ask(batch.map(\.question.words), in: ImportLimits.database(first.key.database))
         for (asked, reply) in zip(batch, replies) {
-            let found = asked.question.judge(reply)
+            let found = asked.question.describeDifference(reply)
             let isMissing = asked.isLast && (reply == .integer(-2) || reply.errorText != nil)
             difference = isMissing ? found : difference ?? found
             guard asked.isLast else { continue }
-            if case .integer(let time) = reply, HeldTimes.range ~= time { isUnfinished = true }
+            if case .integer(let time) = reply, HeldExpiryTimes.range ~= time { isUnfinished = true }
             if reply == .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
             let isLasting = asked.key.expiresAt.map { $0 > ValueComparison.now + 86_400_000 } ?? false
             if isLasting, !isMissing, reply != .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
             guard let text = difference.take(), asked.key.expiresAt ?? .max > ValueComparison.now else { continue }
-            report(ImportRequest.subject(key: asked.key.name, in: asked.key.database), text)
+            report(ImportRequest.messageSubject(key: asked.key.name, in: asked.key.database), text)
         }
         batch = []
         batchByteCount = 0
@@ -128,9 +128,11 @@ final class ImportComparison {
     private func compare(_ libraries: Set<Bytes>) throws {
         let reply = try target.ask([["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))], in: .first)[0]
         let own = Set<Bytes>(reply.items.compactMap { $0.items.last?.bulk })
-        func subject(_ source: Bytes) -> String { "the library \(String(decoding: source.prefix { $0 != 10 }.prefix(80), as: UTF8.self))" }
-        for source in libraries.subtracting(own) { report(subject(source), "is missing or has other code") }
-        for source in own.subtracting(libraries) where !allowsOtherKeys { report(subject(source), "is only in the cluster") }
+        func messageSubject(_ source: Bytes) -> String {
+            "the library \(String(decoding: source.prefix { $0 != 10 }.prefix(80), as: UTF8.self))"
+        }
+        for source in libraries.subtracting(own) { report(messageSubject(source), "is missing or has other code") }
+        for source in own.subtracting(libraries) where !allowsOtherKeys { report(messageSubject(source), "is only in the cluster") }
     }
 
     private func findOtherKeys(in database: Database, than files: [SourceFile]) throws {
@@ -155,8 +157,10 @@ final class ImportComparison {
                 }
                 for (key, reply) in zip(others, try target.ask(others.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)) {
                     // A held key may have expired in the source, and its deletion may not have arrived yet.
-                    guard case .integer(let time) = reply, time == -1 || HeldTimes.released(time) > ValueComparison.now else { continue }
-                    report(ImportRequest.subject(key: key, in: database.number), "is only in the cluster")
+                    guard case .integer(let time) = reply, time == -1 || HeldExpiryTimes.released(time) > ValueComparison.now else {
+                        continue
+                    }
+                    report(ImportRequest.messageSubject(key: key, in: database.number), "is only in the cluster")
                 }
             }
         }

@@ -6,23 +6,23 @@ import Synchronization
 /// The files of a running import: its state, and what a live source has sent. One process at a time uses them.
 final class ImportFolder {
     private static let lockName: String = "import.lock"
-    private static let requestName: String = "cut-over.lock"
+    private static let cutOverLockName: String = "cut-over.lock"
 
     /// Serializes `isLocked`. It briefly takes the lock that it tests, which another thread would mistake for an owner.
-    private static let probing = Mutex<Void>(())
+    private static let lockProbeMutex = Mutex<Void>(())
 
     let path: String
 
     private var lock: Int32 = -1
     /// Locked by a process that waits for the cut-over. The lock ends with its process, so no stale request remains.
-    private var request: Int32 = -1
+    private var cutOverLockDescriptor: Int32 = -1
 
     var snapshotPath: String { path + "/snapshot.rdb" }
     var expiryListPath: String { path + "/expiry-list" }
     var primariesPath: String { path + "/primaries.json" }
     private var statePath: String { path + "/import.json" }
     private var lockPath: String { "\(path)/\(Self.lockName)" }
-    private var requestPath: String { "\(path)/\(Self.requestName)" }
+    private var cutOverLockPath: String { "\(path)/\(Self.cutOverLockName)" }
 
     /// The file of a scan's digests. Scans alternate between two files, since the previous one is needed until the state is saved.
     func digestsPath(ofScan number: Int) -> String { "\(path)/digests-\(number % 2)" }
@@ -30,32 +30,32 @@ final class ImportFolder {
     init(_ path: String) throws(ExitFailure) {
         self.path = path
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw OutputFile.failure("make", path) }
-        try OutputFile.syncName(ofDirectory: path)
+        try OutputFile.syncParent(ofDirectory: path)
     }
 
-    deinit { for descriptor in [lock, request] where descriptor >= 0 { close(descriptor) } }
+    deinit { for descriptor in [lock, cutOverLockDescriptor] where descriptor >= 0 { close(descriptor) } }
 
     /// Returns false if another process has locked the folder.
     func tryToLock() throws(ExitFailure) -> Bool {
-        if lock < 0 { lock = try Self.opened(lockPath) }
+        if lock < 0 { lock = try Self.openFile(lockPath) }
         return flock(lock, LOCK_EX | LOCK_NB) == 0
     }
 
     /// Asks the running import to cut over, and waits until its process has ended.
-    func askForCutOver() throws(ExitFailure) {
-        request = try Self.opened(requestPath)
-        guard flock(request, LOCK_SH) == 0, flock(lock, LOCK_EX) == 0 else { throw OutputFile.failure("lock", lockPath) }
+    func requestCutOver() throws(ExitFailure) {
+        cutOverLockDescriptor = try Self.openFile(cutOverLockPath)
+        guard flock(cutOverLockDescriptor, LOCK_SH) == 0, flock(lock, LOCK_EX) == 0 else { throw OutputFile.failure("lock", lockPath) }
     }
 
-    var isCutOverAskedFor: Bool { Self.isCutOverAskedFor(in: path) }
+    var isCutOverRequested: Bool { Self.isCutOverRequested(in: path) }
     var hasImport: Bool { [statePath, primariesPath].contains(where: FileManager.default.fileExists(atPath:)) }
 
-    static func isCutOverAskedFor(in path: String) -> Bool { isLocked("\(path)/\(requestName)") }
+    static func isCutOverRequested(in path: String) -> Bool { isLocked("\(path)/\(cutOverLockName)") }
 
     static func isInUse(_ path: String) -> Bool { isLocked("\(path)/\(lockName)") }
 
     private static func isLocked(_ path: String) -> Bool {
-        probing.withLock { _ in
+        lockProbeMutex.withLock { _ in
             let descriptor = open(path, O_RDONLY | O_CLOEXEC)
             guard descriptor >= 0 else { return false }
             defer { close(descriptor) }
@@ -63,7 +63,7 @@ final class ImportFolder {
         }
     }
 
-    private static func opened(_ path: String) throws(ExitFailure) -> Int32 {
+    private static func openFile(_ path: String) throws(ExitFailure) -> Int32 {
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
         return descriptor
@@ -104,7 +104,7 @@ final class ImportFolder {
 
     func remove() {
         removeState()
-        unlink(requestPath)
+        unlink(cutOverLockPath)
         unlink(lockPath)
         rmdir(path)
     }

@@ -25,7 +25,7 @@ package struct ImportOptions: Sendable {
     }
 
     /// Throws unless a new import may begin.
-    func checkBeginning(in folder: String, _ target: ImportTarget) throws {
+    func requireMayBegin(in folder: String, _ target: ImportTarget) throws {
         guard !isWithoutSource else { throw ExitFailure.configuration("\(folder) has no import that could be cut over") }
         guard !merges, !flushes, case let count = try target.keyCount(), count > 0 else { return }
         throw ExitFailure.configuration(

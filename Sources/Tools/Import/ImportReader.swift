@@ -7,8 +7,8 @@ import DecreeRows
 /// Turns a source's files and commands into requests.
 struct ImportReader {
     let limits: ImportLimits
-    let times: HeldTimes
-    let refuse: (_ subject: String, _ reason: String) throws -> Void
+    let times: HeldExpiryTimes
+    let refuse: (_ messageSubject: String, _ reason: String) throws -> Void
 
     /// The result of a first pass over a file.
     struct Survey {
@@ -16,13 +16,13 @@ struct ImportReader {
         var libraryCount: Int = 0
         var commandCount: Int = 0
         /// The file offsets of the keys and commands that the cluster would refuse.
-        var refused: Set<Int> = []
+        var refusedOffsets: Set<Int> = []
     }
 
     /// Reads the whole file, and refuses everything that is known to fail. Damage is reported first, since it can cause any other error.
     func survey(_ file: SourceFile, progress: (_ offset: Int) -> Void) throws -> Survey {
         var survey = Survey()
-        var refusals: [(subject: String, reason: String)] = []
+        var refusals: [(messageSubject: String, reason: String)] = []
         let end: Int =
             try !file.hasSnapshot
             ? 0
@@ -31,17 +31,17 @@ struct ImportReader {
                 survey.keyCount += 1
                 progress(offset)
                 guard let reason = try problem(of: key, &reader) else { return }
-                survey.refused.insert(offset)
-                refusals.append((ImportRequest.subject(key: key.name, in: key.database), reason))
+                survey.refusedOffsets.insert(offset)
+                refusals.append((ImportRequest.messageSubject(key: key.name, in: key.database), reason))
             }
-        let surveyor = ImportReader(limits: limits, times: HeldTimes(isHolding: true)) { refusals.append(($0, $1)) }
+        let surveyor = ImportReader(limits: limits, times: HeldExpiryTimes(isHolding: true)) { refusals.append(($0, $1)) }
         let omission: String? = try Self.forEachCommand(of: file, from: end) { command in
             survey.commandCount += 1
             progress(command.offset)
-            if try surveyor.requests(for: command, part: 0) == nil { survey.refused.insert(command.offset) }
+            if try surveyor.requests(for: command, part: 0) == nil { survey.refusedOffsets.insert(command.offset) }
         }
         if let omission { printNow("leaves out \(omission), as Redis does") }
-        for (subject, reason) in refusals { try refuse(subject, reason) }
+        for (messageSubject, reason) in refusals { try refuse(messageSubject, reason) }
         return survey
     }
 
@@ -84,7 +84,7 @@ struct ImportReader {
                     let words = ["FUNCTION", "LOAD", "REPLACE"].map(Bytes.init(word:)) + [source]
                     try writer.add(try limits.request(words, in: .first, at: position))
                 case .key(let key)
-                where survey.refused.contains(offset) || (part, offset) < (writer.state.done.part, writer.state.done.offset):
+                where survey.refusedOffsets.contains(offset) || (part, offset) < (writer.state.done.part, writer.state.done.offset):
                     _ = try reader.readValue(of: key) { _ in }
                 case .key(let key):
                     let database = try ImportLimits.database(key.database)
@@ -96,7 +96,7 @@ struct ImportReader {
             }
         try Self.forEachCommand(of: file, from: end) { command in
             progress(command.offset)
-            if !survey.refused.contains(command.offset) { try requests(for: command, part: part)?.forEach(writer.add) }
+            if !survey.refusedOffsets.contains(command.offset) { try requests(for: command, part: part)?.forEach(writer.add) }
         }
     }
 
@@ -114,7 +114,7 @@ struct ImportReader {
     func requests(for command: CommandReader.Command, part: Int) throws -> [ImportRequest]? {
         // These commands occur only during a slot migration. Skipping them would not bring the keys back.
         if limits.isMerging, ["RESTORE-ASKING", "CLUSTER", "TRIMSLOTS"].contains(command.words[0].uppercasedText) {
-            throw SlotOwnership.moved(at: "the source")
+            throw SlotOwnership.slotsMovedFailure(at: "the source")
         }
         do {
             return try ChangeRequests(times: times).requests(for: command.words).enumerated().map { index, words in
@@ -123,7 +123,7 @@ struct ImportReader {
             }
         } catch let error as RequestError {
             let key = command.words.dropFirst().first
-            try refuse(ImportRequest.subject(command: command.words[0], key: key, in: command.database), error.text)
+            try refuse(ImportRequest.messageSubject(command: command.words[0], key: key, in: command.database), error.text)
             return nil
         }
     }

@@ -7,7 +7,7 @@ import DecreeSharding
 /// A command that an import sends to the cluster.
 struct ImportRequest {
     enum Kind: Hashable {
-        case usual
+        case batchable
         /// Sent with no other request in flight: it uses another database, or the leader runs it as a script, which has a time limit.
         case alone
         /// Affects all shards, so it can't be in a transaction. It is idempotent.
@@ -19,7 +19,7 @@ struct ImportRequest {
     var words: [Bytes]
     /// The key as a client names it. It determines the shard.
     let key: Bytes
-    var kind: Kind = .usual
+    var kind: Kind = .batchable
     /// The command's other keys, in their stored form.
     var otherKeys: [Key] = []
     /// Whether to run the command in a script that discards its reply, because the reply is too long for a transaction.
@@ -34,9 +34,11 @@ struct ImportRequest {
     }
 
     var byteCount: Int { words.reduce(0) { $0 + $1.count } }
-    var subject: String { Self.subject(command: words[0], key: kind == .usual || kind == .alone ? key : nil, in: Int64(database.number)) }
+    var messageSubject: String {
+        Self.messageSubject(command: words[0], key: kind == .batchable || kind == .alone ? key : nil, in: Int64(database.number))
+    }
 
-    static func subject(command: Bytes? = nil, key: Bytes?, in database: some BinaryInteger) -> String {
+    static func messageSubject(command: Bytes? = nil, key: Bytes?, in database: some BinaryInteger) -> String {
         let parts = [command?.uppercasedText, key.map(KeyText.quoted), database == 0 ? nil : "in database \(database)"]
         return parts.compactMap(\.self).joined(separator: " ")
     }
@@ -126,6 +128,6 @@ struct ImportLimits {
         let needsScript = parsed.operation.map { $0.needsProcedure || $0.hasKeyPatterns } ?? false
         let isAlone = needsScript || keys.contains { Database(of: $0) != database }
         let key = keys.first.map(Database.name) ?? words.dropFirst().first ?? []
-        return request(key, isAlone ? .alone : .usual, otherKeys: keys.filter { $0 != database.stored(key) })
+        return request(key, isAlone ? .alone : .batchable, otherKeys: keys.filter { $0 != database.stored(key) })
     }
 }

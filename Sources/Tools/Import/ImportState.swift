@@ -10,7 +10,7 @@ struct ImportPosition: Codable, Hashable, Comparable {
     var index: Int = 0
 
     /// The position of an idempotent request that the import generates itself.
-    static let repeatable = ImportPosition()
+    static let idempotent = ImportPosition()
 
     static func < (left: ImportPosition, right: ImportPosition) -> Bool {
         (left.part, left.offset, left.index) < (right.part, right.offset, right.index)
@@ -115,8 +115,8 @@ struct ImportState: Codable, Hashable {
 
     var isFromServer: Bool { replication != nil || scanCount != nil }
 
-    func isOf(_ name: String) -> Bool { name == source || name == promotedSource }
+    func hasSource(_ name: String) -> Bool { name == source || name == promotedSource }
 
     /// The range of this import's held times, or nil if none is held. An import begun by release 0.3.0 has no claim, and uses all bands.
-    var heldRange: Range<Int64>? { holdsKeys || holdsFields ? band ?? HeldTimes.range : nil }
+    var heldRange: Range<Int64>? { holdsKeys || holdsFields ? band ?? HeldExpiryTimes.range : nil }
 }

@@ -114,9 +114,9 @@ package final class ImportTarget {
         let client = try client(0)
         client.send(Self.bytes(of: requests, in: database))
         do { return try replies(requests.count, from: client, seconds: max(waitSeconds, replySeconds)) } catch let error as QueryError
-            where !error.isAnswer || error.code == .indeterminate
+            where !error.serverReplied || error.code == .indeterminate
         {
-            let problem = error.kind == .silence ? "does not answer" : "the outcome is unknown (\(error))"
+            let problem = error.kind == .timeout ? "does not answer" : "the outcome is unknown (\(error))"
             throw ExitFailure.unavailable(
                 "\(address) has got \(requests[0][0].uppercasedText), and \(problem). It could still carry that out: "
                     + "restart or stop that node, and then run the command again")
@@ -161,10 +161,10 @@ package final class ImportTarget {
         }
     }
 
-    func keyCount() throws -> Int64 { try sizes().reduce(0) { $0 + $1.count } }
+    func keyCount() throws -> Int64 { try keyCountsByDatabase().reduce(0) { $0 + $1.count } }
 
     /// The databases that have keys, and how many.
-    func sizes() throws -> [(database: Database, count: Int64)] {
+    func keyCountsByDatabase() throws -> [(database: Database, count: Int64)] {
         try Database.all.compactMap { database in
             let reply = try ask([[Bytes(word: "DBSIZE")]], in: database)[0]
             guard case .integer(let count) = reply else { throw ExitFailure.unavailable("DBSIZE is answered with \(reply)") }

@@ -21,7 +21,7 @@ final class ImportWriter {
         let database: Database
         var requests: [ImportRequest] = []
         /// The position that each lane's marker gets.
-        var marks: [(lane: Lane, position: ImportPosition)] = []
+        var markerPositions: [(lane: Lane, position: ImportPosition)] = []
     }
 
     /// Requests whose transaction was refused, and so had no effect.
@@ -34,12 +34,12 @@ final class ImportWriter {
 
     /// The import's state. Changes must be saved before any request relies on them.
     var state: ImportState
-    private var saved: (state: ImportState, time: ContinuousClock.Instant)
+    private var lastSaved: (state: ImportState, time: ContinuousClock.Instant)
     private let folder: ImportFolder
     private let target: ImportTarget
-    private let times: HeldTimes
+    private let times: HeldExpiryTimes
     /// Reports a request that the cluster refuses. Throws unless the import should skip it.
-    private let refuse: (_ subject: String, _ reason: String) throws -> Void
+    private let refuse: (_ messageSubject: String, _ reason: String) throws -> Void
     private var batch: [ImportRequest] = []
     private var size: (words: Int, bytes: Int) = (0, 0)
     /// The last known position in each lane's marker.
@@ -48,10 +48,10 @@ final class ImportWriter {
     private(set) var expiryWatch: ExpiryWatch?
 
     /// The lowest stream offset that a later run may read again. The spool can drop everything before it.
-    var neededOffset: Int { saved.state.repair?.offset ?? saved.state.done.offset }
+    var oldestNeededOffset: Int { lastSaved.state.repair?.offset ?? lastSaved.state.done.offset }
 
     init(
-        _ state: ImportState, _ folder: ImportFolder, _ target: ImportTarget, times: HeldTimes,
+        _ state: ImportState, _ folder: ImportFolder, _ target: ImportTarget, times: HeldExpiryTimes,
         refuse: @escaping (String, String) throws -> Void
     )
         throws
@@ -61,11 +61,11 @@ final class ImportWriter {
         self.target = target
         self.times = times
         self.refuse = refuse
-        saved = (state, .now)
+        lastSaved = (state, .now)
         try folder.save(state)
         guard state.phase == .writing else { return }
         try target.retrying { _ in try fence(allLanes) }
-        if state.hasLostKeys || state.hasMarkers && markers.isEmpty { throw lostKeys }
+        if state.hasLostKeys || state.hasMarkers && markers.isEmpty { throw lostKeysFailure }
     }
 
     private var allLanes: [Lane] {
@@ -82,13 +82,13 @@ final class ImportWriter {
     }
 
     private func isDone(_ request: ImportRequest) -> Bool {
-        !markers.isEmpty && request.position != .repeatable
+        !markers.isEmpty && request.position != .idempotent
             && state.layouts.indices.contains { markers[lane(of: request, layout: $0)].map { request.position <= $0 } ?? false }
     }
 
     func save() throws {
-        if state != saved.state { try folder.save(state) }
-        saved = (state, .now)
+        if state != lastSaved.state { try folder.save(state) }
+        lastSaved = (state, .now)
     }
 
     /// Claims a band for the held times. Call it before creating the first request.
@@ -105,35 +105,35 @@ final class ImportWriter {
     }
 
     /// Opens the `ExpiryList`, if the import has one.
-    func watchTimes() throws {
+    func openExpiryWatch() throws {
         guard state.listsAllHeldKeys != nil, let band = state.band else { return }
         expiryWatch = try ExpiryWatch(try ExpiryList(path: folder.expiryListPath, isNew: state.layouts.isEmpty, band: band), target)
     }
 
     /// Postpones the expiry of keys that are about to expire. Long work that sends no requests must call this regularly.
-    func reviewTimes() throws { try expiryWatch?.review(for: self) }
+    func reviewExpiries() throws { try expiryWatch?.review(for: self) }
 
     /// Throws if the source's slots have changed or are migrating. In the stream, a key that moves to another primary looks deleted.
     func checkSlots(_ current: SlotOwnership?, of server: SourceServer) throws {
         if let current, !current.isMigrating, current.slots == state.share?.slots { return state.share = current }
         state.hasMovedSlots = true
         try save()
-        throw SlotOwnership.moved(at: server.address.description)
+        throw SlotOwnership.slotsMovedFailure(at: server.address.description)
     }
 
     /// Records that all requests before `position` are done. None of them may still be waiting in the batch.
-    func reached(_ position: ImportPosition, database: Int64) throws {
+    func recordProgress(_ position: ImportPosition, database: Int64) throws {
         if state.done < position {
             state.done = position
             state.database = database
         }
-        if saved.time.duration(to: .now) > .seconds(1) { try save() }
+        if lastSaved.time.duration(to: .now) > .seconds(1) { try save() }
     }
 
     func add(_ request: ImportRequest) throws {
         guard request.position > state.done else { return }
         let byteCount = request.byteCount
-        if request.kind != .usual || size.words + request.words.count > Self.wordsMax || size.bytes + byteCount > Self.bytesMax {
+        if request.kind != .batchable || size.words + request.words.count > Self.wordsMax || size.bytes + byteCount > Self.bytesMax {
             try flush()
         }
         if case .clusterWide(let deletesKeys) = request.kind { return try send(clusterWide: request, deletesKeys: deletesKeys) }
@@ -146,8 +146,8 @@ final class ImportWriter {
     private func send(clusterWide request: ImportRequest, deletesKeys: Bool) throws {
         if deletesKeys {
             if let other = try ImportClaims(target, key: state.claimsKey).all().first(where: { $0.id != state.id }) {
-                try refuse(request.subject, "it would delete the keys of the import of \(other.source)")
-                try reached(request.position, database: Int64(request.database.number))
+                try refuse(request.messageSubject, "it would delete the keys of the import of \(other.source)")
+                try recordProgress(request.position, database: Int64(request.database.number))
                 return try save()
             }
             try verifyMarkers()
@@ -156,21 +156,21 @@ final class ImportWriter {
         }
         try save()
         let error = try target.askWithoutFailover(request.words, in: request.database).errorText
-        if let error, !error.contains("Library not found") { try refuse(request.subject, error) }
+        if let error, !error.contains("Library not found") { try refuse(request.messageSubject, error) }
         if deletesKeys { try claimBand() }
-        try reached(request.position, database: Int64(request.database.number))
+        try recordProgress(request.position, database: Int64(request.database.number))
         try save()
     }
 
     func flush() throws {
-        try reviewTimes()
+        try reviewExpiries()
         guard let last = batch.last else { return }
         var requests = exchange(&batch, with: [])
         size = (0, 0)
-        try expiryWatch?.note(&requests, of: self)
+        try expiryWatch?.recordExpiry(&requests, of: self)
         try write(requests)
         try expiryWatch?.checkForExpiredKeys(of: self)
-        try reached(last.position, database: Int64(last.database.number))
+        try recordProgress(last.position, database: Int64(last.database.number))
     }
 
     /// Sends requests immediately, ahead of those that `add` has collected.
@@ -182,7 +182,7 @@ final class ImportWriter {
             if isRetry { try fence(uncertain) }
             rest.removeAll(where: isDone)
             try prepare(for: rest)
-            if isRetry, rest.count > 1, !joinedLanes(of: rest).isEmpty { return (rest, "its round trips may take too long") }
+            if isRetry, rest.count > 1, !crossShardLanes(of: rest).isEmpty { return (rest, "its round trips may take too long") }
             return try attempt(transactions(of: rest), &uncertain, &splitCount)
         }), let (refused, reason) = refusal {
             rest.removeAll(where: isDone)
@@ -195,13 +195,13 @@ final class ImportWriter {
             if reason.hasPrefix("ERR the answer takes"), !rest[index].dropsReply {
                 rest[index].dropsReply = true
             } else {
-                try refuse(rest.remove(at: index).subject, reason)
+                try refuse(rest.remove(at: index).messageSubject, reason)
             }
         }
     }
 
     /// The lanes of the requests that span shards. They share one transaction, since separate ones would not keep the order.
-    private func joinedLanes(of requests: [ImportRequest]) -> Set<Lane> {
+    private func crossShardLanes(of requests: [ImportRequest]) -> Set<Lane> {
         let layout = state.layouts.count - 1
         var joined: Set<Lane> = []
         for request in requests where !request.otherKeys.isEmpty {
@@ -212,7 +212,7 @@ final class ImportWriter {
     }
 
     private func transactions(of requests: [ImportRequest]) -> [Transaction] {
-        let joined = joinedLanes(of: requests)
+        let joined = crossShardLanes(of: requests)
         let firstJoined = Dictionary(joined.map { ($0.database, $0) }) { first, _ in first }
         func owner(of lane: Lane) -> Lane { joined.contains(lane) ? firstJoined[lane.database] ?? lane : lane }
         var transactions: [Lane: Transaction] = [:]
@@ -222,7 +222,7 @@ final class ImportWriter {
             transactions[owner(of: lane), default: Transaction(database: lane.database)].requests.append(request)
             ends[lane] = request.position
         }
-        for (lane, end) in ends { transactions[owner(of: lane)]?.marks.append((lane, max(end, markers[lane] ?? end))) }
+        for (lane, end) in ends { transactions[owner(of: lane)]?.markerPositions.append((lane, max(end, markers[lane] ?? end))) }
         return Array(transactions.values)
     }
 
@@ -231,19 +231,19 @@ final class ImportWriter {
             let wave: [(transaction: Transaction, client: NodeClient)] =
                 try transactions[start...].prefix(Self.connectionsMax).enumerated().map { ($1, try target.client($0)) }
             for (transaction, client) in wave {
-                let watch = [Bytes(word: "WATCH")] + transaction.marks.map { marker($0.lane) }
+                let watch = [Bytes(word: "WATCH")] + transaction.markerPositions.map { marker($0.lane) }
                 client.send(ImportTarget.bytes(of: [watch], in: transaction.database))
             }
             // Wait for the reply to `WATCH` before sending the transaction. A delayed `WATCH` would miss the fence.
             for (_, client) in wave {
                 if let error = try target.replies(1, from: client)[0].errorText { throw ExitFailure.unavailable("WATCH fails: \(error)") }
             }
-            uncertain = wave.flatMap(\.transaction.marks).map(\.lane)
+            uncertain = wave.flatMap(\.transaction.markerPositions).map(\.lane)
             for (transaction, client) in wave { client.send(ImportTarget.bytes(of: commands(of: transaction), in: transaction.database)) }
             var refusal: Refusal?
             for (transaction, client) in wave {
-                let replies = try target.replies(transaction.requests.count + 2 * transaction.marks.count + 2, from: client)
-                refusal = try take(replies, to: transaction, &splitCount) ?? refusal
+                let replies = try target.replies(transaction.requests.count + 2 * transaction.markerPositions.count + 2, from: client)
+                refusal = try handleReplies(replies, to: transaction, &splitCount) ?? refusal
             }
             if let refusal { return refusal }
         }
@@ -252,25 +252,25 @@ final class ImportWriter {
 
     private func commands(of transaction: Transaction) -> [[Bytes]] {
         var commands = [[Bytes(word: "MULTI")]] + transaction.requests.map(\.sentWords)
-        commands += transaction.marks.map { positionRequest($0.lane) }
-        commands += transaction.marks.map { [Bytes(word: "HSET"), marker($0.lane), Bytes(word: "position"), $0.position.text] }
+        commands += transaction.markerPositions.map { positionRequest($0.lane) }
+        commands += transaction.markerPositions.map { [Bytes(word: "HSET"), marker($0.lane), Bytes(word: "position"), $0.position.text] }
         return commands + [[Bytes(word: "EXEC")]]
     }
 
-    private func take(_ replies: [Reply], to transaction: Transaction, _ splitCount: inout Int) throws -> Refusal? {
+    private func handleReplies(_ replies: [Reply], to transaction: Transaction, _ splitCount: inout Int) throws -> Refusal? {
         let requests = transaction.requests
         if case .array(let results)? = replies.last {
-            for (mark, former) in zip(transaction.marks, results.dropFirst(requests.count)) {
+            for (mark, former) in zip(transaction.markerPositions, results.dropFirst(requests.count)) {
                 try recordMarkerPosition(former, of: mark.lane)
             }
-            for mark in transaction.marks { markers[mark.lane] = mark.position }
+            for mark in transaction.markerPositions { markers[mark.lane] = mark.position }
             state.hasMarkers = true
             // A change may fail because its key expired in the cluster. The repair rewrites such keys, so the error is ignored.
             try expiryWatch?.checkForExpiredKeys(of: self)
             if let repair = state.repair, repair.streamDatabase == nil, state.done.part >= ChangeFollower.firstPart { return nil }
             for case (let request, .error(let text)) in zip(requests, results) {
-                do { try refuse(request.subject, text) } catch {
-                    state.failure = "\(request.subject): \(text)"
+                do { try refuse(request.messageSubject, text) } catch {
+                    state.failure = "\(request.messageSubject): \(text)"
                     try save()
                     throw error
                 }
@@ -322,10 +322,10 @@ final class ImportWriter {
         guard let known = markers[lane], position.map({ $0 < known }) ?? true else { return markers[lane] = position }
         state.hasLostKeys = true
         try save()
-        throw lostKeys
+        throw lostKeysFailure
     }
 
-    private var lostKeys: ExitFailure {
+    private var lostKeysFailure: ExitFailure {
         .configuration("the cluster no longer has what the import in \(folder.path) has written: \(ImportState.startOverAdvice)")
     }
 

@@ -34,7 +34,7 @@ struct RedisClusterImport {
         if !options.startsOver, let earlier: Record = try ImportFolder.read(folder.primariesPath), !earlier.isFinished || options.cutsOver {
             record = earlier
             isNew = false
-            isEnding = try Self.parts(of: folder).contains { [.finishing, .finished].contains(try $0.readState()?.phase) }
+            isEnding = try Self.primaryFolders(of: folder).contains { [.finishing, .finished].contains(try $0.readState()?.phase) }
             if !options.isWithoutSource, !isEnding { try findPrimaries() }
             return
         }
@@ -42,7 +42,7 @@ struct RedisClusterImport {
             let share = try seed.slotOwnership(),
             !share.others.isEmpty
         else { return nil }
-        try options.checkBeginning(in: folder.path, target)
+        try options.requireMayBegin(in: folder.path, target)
         record = Record(primaries: share.primaries, nodes: share.nodes)
         isNew = true
     }
@@ -50,15 +50,15 @@ struct RedisClusterImport {
     /// Looks up the primaries again, since replicas may have been promoted since the last run.
     private mutating func findPrimaries() throws {
         guard let share = try seed.slotOwnership(), share.nodes.contains(where: record.nodes.contains) else {
-            throw Self.unfinished(record, in: folder)
+            throw Self.unfinishedImportFailure(record, in: folder)
         }
         guard Set(share.primaries.map(\.slots)) == Set(record.primaries.map(\.slots)) else {
-            throw SlotOwnership.moved(at: "the primaries \(SlotOwnership.list(record.primaries))")
+            throw SlotOwnership.slotsMovedFailure(at: "the primaries \(SlotOwnership.list(record.primaries))")
         }
         record = Record(primaries: share.primaries, nodes: share.nodes)
     }
 
-    private static func unfinished(_ record: Record, in folder: ImportFolder) -> ExitFailure {
+    private static func unfinishedImportFailure(_ record: Record, in folder: ImportFolder) -> ExitFailure {
         .configuration(
             "\(folder.path) has an unfinished import of the Redis Cluster of \(SlotOwnership.list(record.primaries)): "
                 + "name another --data, or end that one with --cut-over or --abandon")
@@ -71,26 +71,26 @@ struct RedisClusterImport {
             if record.primaries.contains(where: { $0.address == server.address.description }) { return }
             do { if try server.slotOwnership()?.nodes.contains(where: record.nodes.contains) == true { return } } catch { return }
         }
-        throw unfinished(record, in: folder)
+        throw unfinishedImportFailure(record, in: folder)
     }
 
     /// Frees the folder for an import of another kind.
-    static func vacate(_ folder: ImportFolder, _ options: ImportOptions) throws {
+    static func clearForOtherImport(_ folder: ImportFolder, _ options: ImportOptions) throws {
         if !options.startsOver, let record: Record = try ImportFolder.read(folder.primariesPath), !record.isFinished {
-            throw unfinished(record, in: folder)
+            throw unfinishedImportFailure(record, in: folder)
         }
         try remove(from: folder)
     }
 
     /// The folders of the primaries.
-    static func parts(of folder: ImportFolder) throws -> [ImportFolder] {
+    static func primaryFolders(of folder: ImportFolder) throws -> [ImportFolder] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
         return try names.filter { $0.hasPrefix(prefix) }.sorted().map { try ImportFolder("\(folder.path)/\($0)") }
     }
 
     static func remove(from folder: ImportFolder) throws {
         unlink(folder.primariesPath)
-        for part in try parts(of: folder) { part.remove() }
+        for part in try primaryFolders(of: folder) { part.remove() }
     }
 
     /// Runs the imports of all primaries. Returns the number of skipped keys and commands.
@@ -115,7 +115,7 @@ struct RedisClusterImport {
         record.isFinished = true
         try OutputFile.write(JSONText.of(record), to: folder.primariesPath)
         // If another process requested the cut-over, keep the folder: that process reads the result from it.
-        if options.cutsOver || !folder.isCutOverAskedFor {
+        if options.cutsOver || !folder.isCutOverRequested {
             try Self.remove(from: folder)
             folder.remove()
         }

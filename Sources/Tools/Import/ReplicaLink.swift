@@ -13,7 +13,7 @@ final class ReplicaLink: Sendable {
         var replication: ImportState.Replication
         var replicas: [SourceServer] = []
         /// Why there is no connection.
-        var trouble: String?
+        var disconnectReason: String?
         /// The error that ended the link permanently.
         var failure: ExitFailure?
     }
@@ -26,32 +26,34 @@ final class ReplicaLink: Sendable {
     /// `stream` is the connection that delivered the snapshot.
     init(_ server: SourceServer, _ replication: ImportState.Replication, spool: ChangeSpool, stream: ReplicationStream?) {
         self.spool = spool
-        status = Mutex(Status(server: server, replication: spool.newOrigin ?? replication))
+        status = Mutex(Status(server: server, replication: spool.originSinceFailover ?? replication))
         Thread.detachNewThread { [self] in run(stream) }
     }
 
     private func run(_ stream: ReplicationStream?) {
         var first = stream
         _ = Deadline(nil).wait(pollMilliseconds: 500) {
-            do { while true { try receive(from: first.take() ?? resumed()) } } catch {
-                status.withLock { if let failure = error as? ExitFailure { $0.failure = failure } else { $0.trouble = "\(error)" } }
+            do { while true { try receive(from: first.take() ?? resumeStream()) } } catch {
+                status.withLock {
+                    if let failure = error as? ExitFailure { $0.failure = failure } else { $0.disconnectReason = "\(error)" }
+                }
                 return error is ExitFailure
             }
         }
     }
 
-    private func resumed() throws -> ReplicationStream {
-        do { return try resumed(at: server) } catch {
+    private func resumeStream() throws -> ReplicationStream {
+        do { return try resumeStream(at: server) } catch {
             let known = status.withLock { $0 }
             guard let promoted = known.replicas.first(where: { $0.failoverOffset(of: known.replication.id) != nil }) else { throw error }
             // Unless the source's own error is final, keep retrying: it may come back with the changes that this replica lacks.
-            do { return try resumed(at: promoted) } catch let refusal {
+            do { return try resumeStream(at: promoted) } catch let refusal {
                 throw error is ExitFailure ? refusal : QueryError("\(error). \(refusal)")
             }
         }
     }
 
-    private func resumed(at server: SourceServer) throws -> ReplicationStream {
+    private func resumeStream(at server: SourceServer) throws -> ReplicationStream {
         let replication = status.withLock { $0.replication }
         var next = replication.offset + spool.end + 1
         let advice: String =
@@ -77,7 +79,7 @@ final class ReplicaLink: Sendable {
         status.withLock { status in
             status.server = server
             status.replication = origin
-            status.trouble = nil
+            status.disconnectReason = nil
         }
         return stream
     }

@@ -12,13 +12,13 @@ struct ScanFollower {
     struct Start {
         let time: ContinuousClock.Instant = .now
         /// Changes with each write. Nil if the server does not count its writes.
-        let writeMark: String?
+        let writeCounter: String?
 
         init(_ server: SourceServer) {
             let fields = (try? server.info("persistence")) ?? [:]
             // A proxy may always answer 0.
             let count = fields["rdb_changes_since_last_save"] ?? "0"
-            writeMark = count == "0" ? nil : "\(count) since \(fields["rdb_last_save_time"] ?? "")"
+            writeCounter = count == "0" ? nil : "\(count) since \(fields["rdb_last_save_time"] ?? "")"
         }
     }
 
@@ -35,7 +35,7 @@ struct ScanFollower {
         let file = try SourceFile(folder.snapshotPath)
         try reader.read(file, part: scanCount - 1, try reader.survey(file) { _ in }, into: writer) { _ in }
         try writer.flush()
-        try writer.reached(ImportPosition(part: scanCount), database: 0)
+        try writer.recordProgress(ImportPosition(part: scanCount), database: 0)
         try writer.save()
         unlink(folder.snapshotPath)
     }
@@ -44,41 +44,41 @@ struct ScanFollower {
     /// run's first scan.
     func follow(_ cutOver: CutOver, first: Start?) throws {
         var digests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
-        var writeMark = first?.writeMark
+        var writeCounter = first?.writeCounter
         var schedule = ScanSchedule(at: .now)
         var busyRounds = 0
         while true {
-            var isWanted = false
+            var isRequested = false
             _ = Deadline(nil).wait(pollMilliseconds: 50) {
-                isWanted = cutOver.isWanted
-                if !isWanted { _ = cutOver.isDue(isQuiet: false) }
-                return schedule.isPollDue(at: .now, isCuttingOver: isWanted)
+                isRequested = cutOver.isRequested
+                if !isRequested { _ = cutOver.isDue(isQuiet: false) }
+                return schedule.isPollDue(at: .now, isCuttingOver: isRequested)
             }
             let start = Start(server)
-            var isQuiet = writeMark != nil && start.writeMark == writeMark
+            var isQuiet = writeCounter != nil && start.writeCounter == writeCounter
             do {
-                if !isQuiet, isWanted || start.writeMark != writeMark || schedule.isScanDue(at: start.time) {
+                if !isQuiet, isRequested || start.writeCounter != writeCounter || schedule.isScanDue(at: start.time) {
                     let scan = try SourceScan(server, since: digests, to: folder.snapshotPath)
                     schedule.noteScan(from: start.time, to: .now, hasChanges: scan.changeCount > 0)
                     try write(scan, begunAt: start.time)
-                    digests = scan.found
-                    writeMark = start.writeMark
+                    digests = scan.digests
+                    writeCounter = start.writeCounter
                     isQuiet = scan.changeCount == 0
                 }
-                if isWanted, isQuiet {
+                if isRequested, isQuiet {
                     try server.requireLink()
                     try checkSlots()
                 }
             } catch let error as QueryError {
-                guard !isWanted else {
+                guard !isRequested else {
                     throw ExitFailure.unavailable(
                         "the source can't be scanned: \(error). Try again, or keep the changes received so far with --without-source")
                 }
                 printNow("has lost the source, and tries again: \(error)")
             }
             schedule.notePoll(at: .now)
-            if cutOver.isDue(isQuiet: isWanted && isQuiet) { return }
-            guard isWanted, !isQuiet else { continue }
+            if cutOver.isDue(isQuiet: isRequested && isQuiet) { return }
+            guard isRequested, !isQuiet else { continue }
             busyRounds += 1
             if busyRounds == 2 { printNow("the cut-over waits: \(server.address) still takes writes. Stop its clients") }
         }
@@ -87,7 +87,7 @@ struct ScanFollower {
     private func write(_ scan: SourceScan, begunAt start: ContinuousClock.Instant) throws {
         try checkSlots()
         let number = scanCount + 1
-        try scan.found.save(to: folder.digestsPath(ofScan: number))
+        try scan.digests.save(to: folder.digestsPath(ofScan: number))
         writer.state.scanCount = number
         try writer.save()
         try drain()

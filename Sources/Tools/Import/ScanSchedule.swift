@@ -10,7 +10,7 @@ package struct ScanSchedule {
     private var scanDuration: Duration = .zero
 
     /// The pause after a scan is at least this many times the scan's duration.
-    private static let restFactor: Int = 4
+    private static let pauseFactor: Int = 4
     private static let pollIntervalMin: Duration = .seconds(1)
     private static let pollIntervalMax: Duration = .seconds(60)
     private static let scanIntervalMax: Duration = .seconds(4 * 3600)
@@ -22,7 +22,7 @@ package struct ScanSchedule {
     }
 
     package func isPollDue(at now: Instant, isCuttingOver: Bool) -> Bool {
-        let rest = max(scanDuration * Self.restFactor, min((polledAt - changedAt) / 4, Self.pollIntervalMax))
+        let rest = max(scanDuration * Self.pauseFactor, min((polledAt - changedAt) / 4, Self.pollIntervalMax))
         return now - polledAt >= max(isCuttingOver ? .zero : rest, Self.pollIntervalMin)
     }
 

@@ -59,7 +59,7 @@ struct SlotOwnership: Codable, Hashable {
     static func list(_ primaries: [Primary]) -> String { primaries.map(\.address).sorted().joined(separator: ", ") }
 
     /// The error for moved slots. A key's old owner deletes it and its new owner creates it, and their imports write this in any order.
-    static func moved(at source: String) -> ExitFailure {
+    static func slotsMovedFailure(at source: String) -> ExitFailure {
         .configuration(
             "slots of a Redis Cluster have moved to or from \(source), so keys may be missing. "
                 + "Let the resharding end, --abandon the imports of all primaries, and begin anew. Rewrite an AOF first")

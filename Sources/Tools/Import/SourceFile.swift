@@ -14,7 +14,7 @@ final class SourceFile: RDBSource {
     /// The size and modification time, which identify the file and its version.
     let identity: String
     /// The database that is selected where the replication stream begins. Known once the snapshot has been read.
-    private(set) var streamDatabase: Int64 = 0
+    private(set) var replicationDatabase: Int64 = 0
     /// Whether this is the last file of an AOF. Only that one may have been truncated by a crash.
     private(set) var isLast: Bool = true
     /// False if the expiry times have been computed from TTLs.
@@ -59,15 +59,15 @@ final class SourceFile: RDBSource {
             var reader = try RDBFileReader(self)
             while case let offset = reader.offset, let item = try reader.next() { try body(item, offset, &reader) }
             let end = reader.offset + (reader.version >= 5 ? 8 : 0)
-            streamDatabase = reader.streamDatabase
+            replicationDatabase = reader.replicationDatabase
             if verifies { try reader.verifyChecksum() }
             return end
-        } catch let problem as RDBFileProblem {
+        } catch let problem as RDBFileError {
             throw ExitFailure.inputOutput("\(name) \(problem.text)")
         }
     }
 
-    var hasSnapshot: Bool { get throws { RDBFileReader.isStart(try bytes(at: 0, count: min(byteCount, 6))) } }
+    var hasSnapshot: Bool { get throws { RDBFileReader.hasMagicPrefix(try bytes(at: 0, count: min(byteCount, 6))) } }
 
     /// Whether commands follow the snapshot, which ends at `offset`. They do in an AOF. After a dump, Redis ignores whatever follows.
     func hasCommands(at offset: Int) throws -> Bool {

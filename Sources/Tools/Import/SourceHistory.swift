@@ -8,7 +8,7 @@ struct SourceHistory {
 
     /// Returns the state with the named server as the source, if that server has the source's replication history.
     func adopted() throws(ExitFailure) -> ImportState {
-        guard !state.isOf(named.address.description), let id = state.replication?.id else { return state }
+        guard !state.hasSource(named.address.description), let id = state.replication?.id else { return state }
         var adopted = state
         adopted.promotedSource = named.address.description
         do { return try named.hasHistory(id) ? adopted : state } catch {

@@ -22,41 +22,41 @@ final class SourceScan {
     /// The most keys per round trip if `MEMORY USAGE` is unavailable, and sizes can only be guessed from the previous round.
     private static let unmeasuredKeysMax: Int = 32
 
-    private(set) var found = SourceDigests()
+    private(set) var digests = SourceDigests()
     /// The number of changed keys and libraries. Keys that expired are not counted.
     private(set) var changeCount: Int = 0
 
     private let server: SourceServer
     private let client: NodeClient
-    private let earlier: SourceDigests?
+    private let previousDigests: SourceDigests?
     /// Writes the RDB data. Nil until a `DUMP` payload has revealed the server's RDB version.
     private var writer: RDBFileWriter?
     /// False if the server lacks `PEXPIRETIME`, which came with Redis 7.0.
     private(set) var hasExactTimes: Bool = true
-    private var canMeasure: Bool = true
+    private var supportsMemoryUsage: Bool = true
     private var progress = ThrottledProgressLine()
 
     /// Runs the scan, and writes its file to `path`. Throws `QueryError` if another attempt may succeed.
-    init(_ server: SourceServer, since earlier: SourceDigests?, to path: String) throws {
+    init(_ server: SourceServer, since previousDigests: SourceDigests?, to path: String) throws {
         self.server = server
-        self.earlier = earlier
+        self.previousDigests = previousDigests
         client = try server.connect()
-        found.runID = Bytes(word: try server.info("server")["run_id"] ?? "")
+        digests.runID = Bytes(word: try server.info("server")["run_id"] ?? "")
         // Get the connection's ID from `HELLO`, which no ACL rule can forbid.
         let hello = try client.askIfAllowed(["HELLO", "2"])?.items ?? []
-        if case .integer(let id)? = hello.drop(while: { $0.text != "id" }).dropFirst().first { found.clientID = id }
+        if case .integer(let id)? = hello.drop(while: { $0.text != "id" }).dropFirst().first { digests.clientID = id }
         // A replica in a Redis Cluster would redirect each read.
         _ = try client.askIfAllowed(["READONLY"])
         let file = try OutputFile(path, mode: 0o600)
         try readDatabases(into: file)
         try readLibraries()
         var writer = self.writer.take() ?? RDBFileWriter(.common)
-        for (name, source) in found.libraries where earlier?.libraries[name] != source {
+        for (name, source) in digests.libraries where previousDigests?.libraries[name] != source {
             writer.write(library: source)
             changeCount += 1
         }
         try file.write(writer.finish())
-        if let earlier { try file.write(try deletions(since: earlier)) }
+        if let previousDigests { try file.write(try deletions(since: previousDigests)) }
         try file.finish()
     }
 
@@ -74,10 +74,10 @@ final class SourceScan {
         for database in listed.isEmpty ? Array(1..<1024) : listed.sorted() where database > 0 {
             let reply = try replies(to: [[Bytes(word: "SELECT"), Bytes(word: database)]])[0]
             if listed.isEmpty, let error = reply.errorText.map(QueryError.init(reply:)), error.isForbidden {
-                if earlier == nil, error.code == .noperm { printNow("can't see the databases from \(database) on: \(error)") }
+                if previousDigests == nil, error.code == .noperm { printNow("can't see the databases from \(database) on: \(error)") }
                 return
             }
-            try require(reply, of: "SELECT")
+            try requireSuccess(reply, of: "SELECT")
             try read(database, into: file)
         }
     }
@@ -94,17 +94,20 @@ final class SourceScan {
             }
             rest = rest.dropFirst(count)
             count = max(
-                1, min(2 * count, count * Self.roundBytes / max(byteCount, 1), canMeasure ? Self.roundKeysMax : Self.unmeasuredKeysMax))
+                1,
+                min(
+                    2 * count, count * Self.roundBytes / max(byteCount, 1), supportsMemoryUsage ? Self.roundKeysMax : Self.unmeasuredKeysMax
+                ))
             progress.print("has scanned \(names.count - rest.count) of the \(names.count) keys of database \(database)")
         }
     }
 
     /// Splits the names into batches whose values fit one round trip.
     private func rounds(of names: ArraySlice<Bytes>) throws -> [ArraySlice<Bytes>] {
-        guard canMeasure else { return [names] }
+        guard supportsMemoryUsage else { return [names] }
         let command = ["MEMORY", "USAGE"].map(Bytes.init(word:))
         let sizes = try replies(to: names.map { command + [$0] })
-        canMeasure = sizes[0].errorText == nil
+        supportsMemoryUsage = sizes[0].errorText == nil
         var rounds: [ArraySlice<Bytes>] = []
         var start = names.startIndex
         var byteCount = 0
@@ -125,7 +128,7 @@ final class SourceScan {
         var cursor = Bytes(word: 0)
         repeat {
             let reply = try replies(to: [[Bytes(word: "SCAN"), cursor, Bytes(word: "COUNT"), Bytes(word: 2000)]])[0]
-            try require(reply, of: "SCAN")
+            try requireSuccess(reply, of: "SCAN")
             guard reply.items.count == 2, let next = reply.items[0].bulk else { throw QueryError("the answer to SCAN has an unknown form") }
             names.formUnion(reply.items[1].items.compactMap(\.bulk))
             cursor = next
@@ -144,8 +147,8 @@ final class SourceScan {
             return try read(names, in: database)
         }
         for (name, (time, dump)) in zip(names, zip(replies, replies[names.count...])) {
-            try require(dump, of: "DUMP")
-            try require(time, of: timeCommand)
+            try requireSuccess(dump, of: "DUMP")
+            try requireSuccess(time, of: timeCommand)
             guard case .integer(let number) = time, number >= -1, let payload = dump.bulk else { continue }
             add(name, payload, expiresAt: hasExactTimes || number == -1 ? number : min(number, .max - now) + now, in: database)
         }
@@ -154,8 +157,8 @@ final class SourceScan {
 
     private func add(_ name: Bytes, _ payload: Bytes, expiresAt: Int64, in database: UInt64) {
         var digest = SourceDigests.Digest(checksum: Checksum.of(payload), expiresAt: expiresAt)
-        defer { found.databases[database, default: [:]][name] = digest }
-        if let old = earlier?.databases[database]?[name], old.checksum == digest.checksum,
+        defer { digests.databases[database, default: [:]][name] = digest }
+        if let old = previousDigests?.databases[database]?[name], old.checksum == digest.checksum,
             (Int128(old.expiresAt) - Int128(expiresAt)).magnitude <= (hasExactTimes ? 0 : 1000)
         {
             return digest = old
@@ -168,31 +171,31 @@ final class SourceScan {
     private func readLibraries() throws {
         let reply = try replies(to: [["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))])[0]
         if let error = reply.errorText, QueryError(reply: error).isForbidden {
-            if earlier == nil { printNow("can't see function libraries, if there are any: \(error)") }
-            return found.libraries = earlier?.libraries ?? [:]
+            if previousDigests == nil { printNow("can't see function libraries, if there are any: \(error)") }
+            return digests.libraries = previousDigests?.libraries ?? [:]
         }
-        try require(reply, of: "FUNCTION")
+        try requireSuccess(reply, of: "FUNCTION")
         for library in reply.items {
-            if let name = library.items.dropFirst().first?.bulk { found.libraries[name] = library.items.last?.bulk }
+            if let name = library.items.dropFirst().first?.bulk { digests.libraries[name] = library.items.last?.bulk }
         }
     }
 
-    private func deletions(since earlier: SourceDigests) throws -> Bytes {
+    private func deletions(since previousDigests: SourceDigests) throws -> Bytes {
         let now = ValueComparison.now
         var bytes: Bytes = []
         var lostCount = 0
         for database in Database.all {
             let number = UInt64(database.number)
-            let gone = (earlier.databases[number] ?? [:]).filter { found.databases[number]?[$0.key] == nil }
+            let gone = (previousDigests.databases[number] ?? [:]).filter { digests.databases[number]?[$0.key] == nil }
             bytes += ImportTarget.bytes(of: gone.keys.map { [Bytes(word: "DEL"), $0] }, in: database)
             lostCount += gone.values.count { $0.expiresAt < 0 || $0.expiresAt > now }
         }
-        guard !found.hasRestarted(since: earlier) || 2 * lostCount <= earlier.keyCount else {
+        guard !digests.hasRestarted(since: previousDigests) || 2 * lostCount <= previousDigests.keyCount else {
             throw ExitFailure.unavailable(
-                "\(server.address) has restarted, and lacks \(lostCount) of its \(earlier.keyCount) keys. "
+                "\(server.address) has restarted, and lacks \(lostCount) of its \(previousDigests.keyCount) keys. "
                     + "Keep the changes received so far with --cut-over --without-source, or \(ImportState.startOverAdvice)")
         }
-        let libraries = earlier.libraries.keys.filter { found.libraries[$0] == nil }
+        let libraries = previousDigests.libraries.keys.filter { digests.libraries[$0] == nil }
         changeCount += lostCount + libraries.count
         return bytes + ImportTarget.bytes(of: libraries.map { [Bytes(word: "FUNCTION"), Bytes(word: "DELETE"), $0] }, in: .first)
     }
@@ -202,7 +205,7 @@ final class SourceScan {
         return try requests.map { _ in try client.reply(by: .now() + .seconds(SourceServer.silenceSecondsMax)) }
     }
 
-    private func require(_ reply: Reply, of command: String) throws {
+    private func requireSuccess(_ reply: Reply, of command: String) throws {
         guard let error = reply.errorText.map({ QueryError(reply: $0) }) else { return }
         guard error.isForbidden else { throw error }
         throw ExitFailure.unavailable(

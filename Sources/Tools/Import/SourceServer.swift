@@ -51,7 +51,7 @@ package struct SourceServer: Sendable {
         let client = try NodeClient(
             address, access, replyBytesMax: 1 << 30, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
         do throws(QueryError) { _ = try client.ask(["PING"], timeoutSeconds: 10) } catch {
-            guard error.isAnswer else { throw HandshakeFailure(address: address, access: access).explain(error, client.channelError) }
+            guard error.serverReplied else { throw HandshakeFailure(address: address, access: access).explain(error, client.channelError) }
             guard error.isForbidden else { throw error }
         }
         return client
@@ -107,9 +107,9 @@ package struct SourceServer: Sendable {
 
     /// The server's slots. Nil unless it is a node of a Redis Cluster.
     func slotOwnership() throws(ExitFailure) -> SlotOwnership? {
-        guard var share = try ownShare() else { return nil }
+        guard var share = try ownSlotOwnership() else { return nil }
         do {
-            if try primary()?.ownShare()?.isMigrating == true { share.isMigrating = true }
+            if try primary()?.ownSlotOwnership()?.isMigrating == true { share.isMigrating = true }
         } catch {
             throw ExitFailure.unavailable("only the primary of \(address) knows whether slots are moving, and it has to answer: \(error)")
         }
@@ -122,7 +122,7 @@ package struct SourceServer: Sendable {
         return try connect().askIfAllowed(["HELLO", "2"])?.items.contains { $0.text == "cluster" } ?? false
     }
 
-    private func ownShare() throws(ExitFailure) -> SlotOwnership? {
+    private func ownSlotOwnership() throws(ExitFailure) -> SlotOwnership? {
         do throws(QueryError) { guard try isInCluster() else { return nil } } catch {
             throw .unavailable("the source can't be asked: \(error)")
         }
@@ -157,7 +157,7 @@ package struct SourceServer: Sendable {
         // Valkey sends the TTLs of hash fields only to a replica of version 9. Older servers refuse what they do not know.
         for options in [["capa", "eof", "capa", "psync2"], ["version", "9.1.0"]] {
             do throws(QueryError) { _ = try client.ask(["REPLCONF"] + options, timeoutSeconds: 10) } catch {
-                guard error.isAnswer else { throw error }
+                guard error.serverReplied else { throw error }
             }
         }
         client.send(Reply.request(["PSYNC", id, String(offset)]))

@@ -10,7 +10,7 @@ struct ValueComparison {
     struct Question {
         let words: [Bytes]
         /// Returns a description of the difference, or nil if the reply matches.
-        let judge: (Reply) -> String?
+        let describeDifference: (Reply) -> String?
     }
 
     let key: Bytes
@@ -29,8 +29,8 @@ struct ValueComparison {
 
     static var now: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 
-    private func question(_ name: String, _ arguments: [Bytes] = [], judge: @escaping (Reply) -> String?) -> Question {
-        Question(words: [Bytes(name.utf8), key] + arguments, judge: judge)
+    private func question(_ name: String, _ arguments: [Bytes] = [], describeDifference: @escaping (Reply) -> String?) -> Question {
+        Question(words: [Bytes(name.utf8), key] + arguments, describeDifference: describeDifference)
     }
 
     private func expect(_ expected: Reply, _ name: String, _ arguments: [Bytes] = [], else text: String) -> Question {
@@ -81,7 +81,7 @@ struct ValueComparison {
     }
 
     private func questions(about fields: [RDBValue.Field]) -> [Question] {
-        func judge(_ text: String, _ isSame: @escaping (RDBValue.Field, Reply) -> Bool) -> (Reply) -> String? {
+        func describeDifference(_ text: String, _ isSame: @escaping (RDBValue.Field, Reply) -> Bool) -> (Reply) -> String? {
             { reply in
                 let now = Self.now
                 let areSame = zip(fields, reply.items).allSatisfy { isSame($0, $1) || 1...now ~= $0.expiresAt ?? 0 }
@@ -90,10 +90,12 @@ struct ValueComparison {
         }
         let names = fields.map(\.name)
         return [
-            question("HMGET", names, judge: judge("has other fields") { $1 == .bulk($0.value) }),
+            question("HMGET", names, describeDifference: describeDifference("has other fields") { $1 == .bulk($0.value) }),
             question(
                 "HPEXPIRETIME", [Bytes(word: "FIELDS"), Bytes(word: names.count)] + names,
-                judge: judge("has other TTLs of fields") { [self] in isSame($0.expiresAt == 0 ? nil : $0.expiresAt, $1) }),
+                describeDifference: describeDifference("has other TTLs of fields") { [self] in
+                    isSame($0.expiresAt == 0 ? nil : $0.expiresAt, $1)
+                }),
         ]
     }
 
@@ -130,7 +132,7 @@ struct ValueComparison {
     private func isSame(_ time: Int64?, _ reply: Reply) -> Bool {
         guard case .integer(let found) = reply else { return false }
         guard let time else { return found == -1 }
-        return found >= 0 && (Int128(HeldTimes.released(found)) - Int128(time)).magnitude <= toleranceMilliseconds
+        return found >= 0 && (Int128(HeldExpiryTimes.released(found)) - Int128(time)).magnitude <= toleranceMilliseconds
     }
 
     /// The read that compares the number of elements. Nil for a string.

@@ -5,7 +5,7 @@ import DecreeRows
 struct ValueRequests {
     let key: Bytes
     let expiresAt: Int64?
-    let times: HeldTimes
+    let times: HeldExpiryTimes
     let send: ([Bytes]) throws -> Void
 
     /// Sends the commands. `read` yields the value's chunks, and runs twice for a stream. Without `replaces`, the key must not exist.
@@ -31,7 +31,7 @@ struct ValueRequests {
     }
 
     private static func start(of stream: WholeStream) -> WholeStream {
-        WholeStream(last: .zero, removed: .zero, addedCount: 0, groups: stream.groups)
+        WholeStream(last: .zero, maxDeletedID: .zero, entriesAdded: 0, groups: stream.groups)
     }
 
     private func restore(_ stream: WholeStream) throws { try command("RESTORE", [Bytes(word: 0), DumpPayload.bytes(of: .stream(stream))]) }
@@ -52,7 +52,10 @@ struct ValueRequests {
         case .streamEnd(let end):
             try command(
                 "XSETID",
-                [end.last.text, Bytes(word: "ENTRIESADDED"), Bytes(word: end.addedCount), Bytes(word: "MAXDELETEDID"), end.removed.text])
+                [
+                    end.last.text, Bytes(word: "ENTRIESADDED"), Bytes(word: end.entriesAdded), Bytes(word: "MAXDELETEDID"),
+                    end.maxDeletedID.text,
+                ])
         }
     }
 

@@ -15,12 +15,12 @@ final class CurrentTable {
     /// The replica that owns the table. Nil for a backup's table.
     private(set) var replica: StoredReplica?
     /// The state of the file at `path`.
-    private(set) var progress: StoredTable
-    private var original: String
-    private let listing: BackupManifest.Shard?
+    private(set) var storedTable: StoredTable
+    private var originalPath: String
+    private let manifestEntry: BackupManifest.Shard?
     private var copy: BackupTable?
     /// Why the table could not be copied. Nil unless a copy has failed.
-    private var blocker: StorageError?
+    private var copyFailure: StorageError?
     /// The last log entry in the table, not counting the entries that `finish` adds.
     private(set) var loggedUpTo: Slot
     /// The cross-shard transactions that are committed only in the copy.
@@ -35,62 +35,64 @@ final class CurrentTable {
     private let scratch: SQLScratch
 
     /// An idle node writes its table within this time.
-    private static let quietWait: Duration = .milliseconds(150)
+    private static let idleFlushWait: Duration = .milliseconds(150)
     /// The longest wait for a running node. Under load, a node writes its tables every 5 s.
-    private static let longestWait: Duration = .seconds(10)
+    private static let catchUpWaitMax: Duration = .seconds(10)
     /// A node that is in contact with its group learns of chosen slots within this time.
     private static let contactWait: Duration = .seconds(2)
     /// Copying a table up to this size is much faster than waiting for a node under load.
-    private static let smallBytesMax: UInt64 = 64 << 20
+    private static let quickCopyBytesMax: UInt64 = 64 << 20
     private static let environment = ScratchReplay.environment
 
     /// Opens the shard's table. With `key`, only that key is brought up to date, and other keys' rows may be outdated.
     init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {
-        let progress = try Self.advising { () throws(StorageError) in
+        let storedTable = try Self.addingDamageAdvice { () throws(StorageError) in
             if let replica = shard.replica { try replica.table() } else { try StoredTable(path: shard.path) }
         }
-        tail = try UnflushedEntries(of: shard.replica, after: progress, key: key)
+        tail = try UnflushedEntries(of: shard.replica, after: storedTable, key: key)
         name = shard.name
         replica = shard.replica
-        original = shard.path
-        listing = shard.listing
-        loggedUpTo = progress.appliedUpTo
-        chosenUpTo = max(progress.appliedUpTo, shard.replica?.chosenUpTo ?? Slot.none)
-        self.progress = progress
+        originalPath = shard.path
+        manifestEntry = shard.manifestEntry
+        loggedUpTo = storedTable.appliedUpTo
+        chosenUpTo = max(storedTable.appliedUpTo, shard.replica?.chosenUpTo ?? Slot.none)
+        self.storedTable = storedTable
         self.key = key
         self.scratch = scratch
     }
 
-    var path: String { copy?.path ?? original }
+    var path: String { copy?.path ?? originalPath }
 
     /// The prepared cross-shard transactions that may have been acknowledged before the call.
-    var undecided: [OpenTransaction] { mayChange ? progress.openTransactions.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : [] }
-
-    /// Whether a split or a merge has reached another stage in the file since `progress` was read.
-    var haveKeysMoved: Bool {
-        guard copy == nil, let latest = try? StoredTable(path: original) else { return false }
-        func stages(_ transfers: KeyTransfers) -> [KeyTransfer.Stage] { transfers.all.filter { !$0.isFirstRange }.map(\.stage) }
-        return stages(latest.keyTransfers) != stages(progress.keyTransfers)
+    var undecided: [OpenTransaction] {
+        mayChange ? storedTable.openTransactions.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : []
     }
 
-    private var goal: Slot { tail.writes.last?.slot ?? Slot.none }
-    private var isDecided: Bool { loggedUpTo >= goal && undecided.isEmpty }
+    /// Whether a split or a merge has reached another stage in the file since `storedTable` was read.
+    var haveKeysMoved: Bool {
+        guard copy == nil, let latest = try? StoredTable(path: originalPath) else { return false }
+        func stages(_ transfers: KeyTransfers) -> [KeyTransfer.Stage] { transfers.all.filter { !$0.isInitialRange }.map(\.stage) }
+        return stages(latest.keyTransfers) != stages(storedTable.keyTransfers)
+    }
+
+    private var lastUnflushedWriteSlot: Slot { tail.writes.last?.slot ?? Slot.none }
+    private var isDecided: Bool { loggedUpTo >= lastUnflushedWriteSlot && undecided.isEmpty }
     private var isCurrent: Bool { isDecided && !hasUnfinishedCommand }
 
     private var hasUnfinishedCommand: Bool {
-        guard mayChange, let slot = progress.oldestUnfinishedCommandSlot else { return false }
-        return slot <= decidedAt ?? slot || progress.hasUnfinishedFlushCommand
+        guard mayChange, let slot = storedTable.oldestUnfinishedCommandSlot else { return false }
+        return slot <= decidedAt ?? slot || storedTable.hasUnfinishedFlushCommand
     }
 
-    /// Whether some write has been waiting for `longestWait` without being known as chosen.
+    /// Whether some write has been waiting for `catchUpWaitMax` without being known as chosen.
     private var hasOverdueWrite: Bool {
         guard let write = tail.writes.first(where: { $0.slot > chosenUpTo }) else { return false }
-        return Duration.seconds(Date().timeIntervalSince1970) - Duration.milliseconds(write.stamp.rawValue) >= Self.longestWait
+        return Duration.seconds(Date().timeIntervalSince1970) - Duration.milliseconds(write.stamp.rawValue) >= Self.catchUpWaitMax
     }
 
     private var mayChange: Bool {
         guard let key else { return true }
-        return (0..<Int64(Database.count)).compactMap { Database($0) }.contains { progress.mayHaveUnfinishedWrite($0.stored(key)) }
+        return (0..<Int64(Database.count)).compactMap { Database($0) }.contains { storedTable.mayHaveUnfinishedWrite($0.stored(key)) }
     }
 
     // MARK: Catching up
@@ -105,13 +107,15 @@ final class CurrentTable {
             // A snapshot may have replaced the table's file.
             let latest = try StoredReplica(directory: directory)
             replica = latest
-            original = latest.tablePath
-            if copy == nil { try readProgress() }
+            originalPath = latest.tablePath
+            if copy == nil { try reloadStoredTable() }
             chosenUpTo = max(loggedUpTo, latest.chosenUpTo)
             let isCutOff = waited >= Self.contactWait && chosenUpTo == firstChosen && hasOverdueWrite
-            let isLate = isCutOff || waited >= Self.longestWait
-            let isQuicker = try !avoidsCopy && waited >= Self.quietWait && chosenUpTo >= goal && byteCount() <= Self.smallBytesMax
-            if !isCurrent, copy != nil || loggedUpTo < goal && (isQuicker || isLate) { try replay(through: chosenUpTo) }
+            let isLate = isCutOff || waited >= Self.catchUpWaitMax
+            let isQuicker =
+                try !avoidsCopy && waited >= Self.idleFlushWait && chosenUpTo >= lastUnflushedWriteSlot
+                && byteCount() <= Self.quickCopyBytesMax
+            if !isCurrent, copy != nil || loggedUpTo < lastUnflushedWriteSlot && (isQuicker || isLate) { try replay(through: chosenUpTo) }
             chosenUpTo = max(chosenUpTo, loggedUpTo)
             return isCurrent || isLate
         }
@@ -125,11 +129,11 @@ final class CurrentTable {
 
     /// Throws if the table is damaged, since the shell does not verify checksums. Reads the whole file.
     func checkForDamage() throws {
-        if try listing?.isUnchanged(path) == true { return }
-        try Self.advising { () throws(StorageError) in try progress.checkPagesOrRows() }
+        if try manifestEntry?.isUnchanged(path) == true { return }
+        try Self.addingDamageAdvice { () throws(StorageError) in try storedTable.checkPagesOrRows() }
     }
 
-    private static func advising<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
+    private static func addingDamageAdvice<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
         do { return try body() } catch {
             guard error.kind == .damaged else { throw error }
             throw StorageError(.damaged, "\(error); ask another node or backup. decree verify says how to repair this one")
@@ -138,14 +142,14 @@ final class CurrentTable {
 
     /// Completes the long commands, applies these commits, and gives the table this release's views.
     func finish(committing decided: [TransactionID: [PreparedSlot]]) throws {
-        guard hasUnfinishedCommand || !decided.isEmpty || !progress.hasCurrentSchema else { return }
+        guard hasUnfinishedCommand || !decided.isEmpty || !storedTable.hasCurrentSchema else { return }
         try changeCopy { table in
             loggedUpTo = try table.appliedPosition().slot
             try table.settleAllButUndecidedTransactions(committing: decided)
             commits = decided
-            progress = try StoredTable(path: table.path)
+            storedTable = try StoredTable(path: table.path)
         }
-        if let blocker, !progress.hasCurrentSchema { throw blocker }
+        if let copyFailure, !storedTable.hasCurrentSchema { throw copyFailure }
     }
 
     private func replay(through end: Slot) throws {
@@ -157,32 +161,32 @@ final class CurrentTable {
                 try log.append(entries.enumerated().prefix { $1.slot == next.advanced(by: $0) && $1.slot <= end }.map(\.element))
             }
             try table.rollForward(log, through: log.lastSlot)
-            try readProgress()
+            try reloadStoredTable()
         }
     }
 
     /// Runs `body` on the copy, which is created if needed. If the copy can't be written, falls back to the original.
     private func changeCopy(_ body: (BackupTable) throws -> Void) throws {
-        guard blocker == nil else { return }
+        guard copyFailure == nil else { return }
         do {
             let table = try copy ?? BackupTable(path: scratch.path(forBytes: byteCount()), environment: Self.environment)
-            if exchange(&copy, with: table) == nil { try table.copy(from: original) }
+            if exchange(&copy, with: table) == nil { try table.copy(from: originalPath) }
             try body(table)
         } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
-            blocker = error
+            copyFailure = error
             if let table = exchange(&copy, with: nil) { for suffix in ["", "-wal", "-log"] { unlink(table.path + suffix) } }
-            try readProgress()
+            try reloadStoredTable()
         }
     }
 
-    private func readProgress() throws(StorageError) {
-        progress = try StoredTable(path: path)
-        loggedUpTo = progress.appliedUpTo
+    private func reloadStoredTable() throws(StorageError) {
+        storedTable = try StoredTable(path: path)
+        loggedUpTo = storedTable.appliedUpTo
         if decidedAt == nil, isDecided { decidedAt = loggedUpTo }
     }
 
     private func byteCount() throws -> UInt64 {
-        try [original, original + "-wal"].compactMap { try Self.environment.fileSystem.byteCount(of: $0) }.reduce(0, +)
+        try [originalPath, originalPath + "-wal"].compactMap { try Self.environment.fileSystem.byteCount(of: $0) }.reduce(0, +)
     }
 
     // MARK: Warnings
@@ -193,10 +197,10 @@ final class CurrentTable {
         let missing = tail.writes.filter { $0.slot > loggedUpTo }
         if let first = missing.first {
             let time = Date(timeIntervalSince1970: Double(first.stamp.rawValue) / 1000).ISO8601Format()
-            let cause = blocker?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
+            let cause = copyFailure?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
             lines.append("\(name) is \(counted(missing.count, "write")) behind its log, from \(time) on: \(cause)")
-        } else if let blocker, hasUnfinishedCommand {
-            lines.append("\(name) shows only a part of a long command: \(blocker)")
+        } else if let copyFailure, hasUnfinishedCommand {
+            lines.append("\(name) shows only a part of a long command: \(copyFailure)")
         }
         if let slot = undecided.map(\.slot).min() {
             lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")

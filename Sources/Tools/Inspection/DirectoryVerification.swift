@@ -16,7 +16,8 @@ package struct DirectoryVerification {
     /// `path` is the directory of a node, or of one replica in it. A stopped node can't start during the check.
     package init(of path: String, isReplica: Bool) throws(ExitFailure) {
         let nodeDirectory = isReplica ? DataPath.node(ofReplica: path) : path
-        let map = Self.unreadableMap(in: path).isEmpty ? ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica) : []
+        let map =
+            Self.findingsIfMapIsUnreadable(in: path).isEmpty ? ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica) : []
         guard !UnfinishedRestoreMarker.exists(in: nodeDirectory) else {
             throw .inputOutput(UnfinishedRestoreMarker.errorMessage(nodeDirectory))
         }
@@ -36,7 +37,7 @@ package struct DirectoryVerification {
     }
 
     /// Whether the node's own files are enough for it to serve everything that it acknowledged.
-    package var passes: Bool { severities.allSatisfy { $0 <= .repairable } }
+    package var isIntactOrRepairable: Bool { severities.allSatisfy { $0 <= .repairable } }
 
     package var summary: String {
         let names: [(severity: VerificationFinding.Severity, text: String)] = [
@@ -68,7 +69,7 @@ package struct DirectoryVerification {
         return own + SnapshotVerification.findings(inReplica: replica)
     }
 
-    private static func unreadableMap(in directory: String) -> [VerificationFinding] {
+    private static func findingsIfMapIsUnreadable(in directory: String) -> [VerificationFinding] {
         let path = "\(directory)/\(ReplicaPaths.mapFolder)"
         guard access(path, R_OK | X_OK) != 0, errno == EACCES else { return [] }
         return [VerificationFinding(.unchecked, path, "only the node's user may read it: run this as that user")]
@@ -77,7 +78,7 @@ package struct DirectoryVerification {
     /// Checks the node's files outside the replicas, and that no replica is missing.
     private static func findings(ofNode directory: String, _ replicas: [String]) -> [VerificationFinding] {
         let folder = "\(directory)/\(ClusterDescription.mapName)"
-        var findings = unreadableMap(in: directory)
+        var findings = findingsIfMapIsUnreadable(in: directory)
         func check(_ path: String, _ body: () throws -> Void) {
             guard FileLookup.mayExist(path) else { return }
             do {
@@ -90,9 +91,9 @@ package struct DirectoryVerification {
         var cluster: ClusterDescription?
         check(MapCopy.path(directory)) { cluster = try MapCopy.read(directory)?.map.rows.cluster(source: "the map") }
         check("\(folder)/\(SavedUsers.name)") { _ = try SavedUsers(in: folder) }
-        let held = HeldReplicas(in: directory)
+        let held = ReplicaMembershipMarkers(in: directory)
         do { try held.checkIsReadable() } catch { findings.append(VerificationFinding(.unchecked, held.folder, "\(error)")) }
-        for name in held.lost(by: replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first) {
+        for name in held.lostShardNames(by: replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first) {
             findings.append(VerificationFinding(.damaged, "\(directory)/\(name)", held.problem(name, in: cluster)))
         }
         return findings

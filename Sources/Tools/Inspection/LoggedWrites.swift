@@ -13,7 +13,7 @@ struct LoggedWrites {
         /// The write's index among the commands of a transaction or of a shared entry.
         var position = 0
         /// Whether `WATCH` may have aborted the write's transaction.
-        var isDoubtful = false
+        var mayBeAborted = false
         /// For a cross-shard transaction, the slot of its first lock. Writes logged after that may have waited for it.
         var lockedAt: Slot?
     }
@@ -46,7 +46,7 @@ struct LoggedWrites {
                 of: Transaction(conditions: [], commands: shared.writes.map { .mutation(.write($0)) }, positions: positions), origin)
         case .transaction(let transaction):
             return writes(
-                of: transaction, origin, isDoubtful: !transaction.conditions.isEmpty && entry.slot <= refusals.refusalsUnknownUpTo)
+                of: transaction, origin, mayBeAborted: !transaction.conditions.isEmpty && entry.slot <= refusals.refusalsUnknownUpTo)
         case .twoPhase(.lock(let id, _, _)): locks[id] = locks[id] ?? entry.slot
         case .twoPhase(.prepare(let request)):
             prepared[request.id] = writes(of: request.transaction, origin, lockedAt: locks.removeValue(forKey: request.id) ?? entry.slot)
@@ -63,7 +63,7 @@ struct LoggedWrites {
         (prepared.removeValue(forKey: id) ?? []).filter { refusal?.covers($0.position) != true }
     }
 
-    private func writes(of transaction: Transaction, _ origin: CommandOrigin, isDoubtful: Bool = false, lockedAt: Slot? = nil)
+    private func writes(of transaction: Transaction, _ origin: CommandOrigin, mayBeAborted: Bool = false, lockedAt: Slot? = nil)
         -> [Write]
     {
         transaction.commands.enumerated().compactMap { position, command in
@@ -72,7 +72,7 @@ struct LoggedWrites {
             else { return nil }
             var origin = origin
             origin.position = transaction.position(ofCommandAt: position)
-            return Write(origin: origin, mutation: .write(write), position: position, isDoubtful: isDoubtful, lockedAt: lockedAt)
+            return Write(origin: origin, mutation: .write(write), position: position, mayBeAborted: mayBeAborted, lockedAt: lockedAt)
         }
     }
 }

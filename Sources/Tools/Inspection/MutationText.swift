@@ -32,13 +32,13 @@ enum MutationText {
     private static func text(_ command: TransferCommand) -> String {
         switch command {
         case .begin(let receiver, let keys): "move the keys from \(KeyText.quoted(keys.lower)) on to shard number \(receiver)"
-        case .takeBack(let receiver, _): "take keys back from shard number \(receiver)"
+        case .resumeServing(let receiver, _): "take keys back from shard number \(receiver)"
         case .handOver(let receiver, _): "hand keys over to shard number \(receiver)"
         case .remove(let receiver, _, _): "delete keys that shard number \(receiver) has now"
         case .prepare(_, let keys, _): "get the keys from \(KeyText.quoted(keys.lower)) on from another shard"
         case .claim(let keys, let isAwaited):
             "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"
-        case .establish(let transfers):
+        case .restoreRanges(let transfers):
             text(.claim(transfers.incoming?.keys ?? .all, isAwaited: false))
                 + (transfers.all.count == 1 ? "" : ", except those of \(counted(transfers.all.count(where: \.hasLeft), "other shard"))")
         case .libraries: "copy function libraries from another shard"

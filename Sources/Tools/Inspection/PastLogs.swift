@@ -10,15 +10,15 @@ package struct PastLogs {
     /// Warnings for the user about logs that end early.
     package let warnings: [String]
     /// Prevents deletion of the generations. The caller must keep the lock alive while it reads the logs.
-    package let hold: GenerationReadLock?
+    package let readLock: GenerationReadLock?
 
     /// Opens the logs that cover the commands since `time`, or else the named ones, if the source has them. Copies go into `directory`.
     package init(_ path: String, since time: UInt64?, with names: [CommandName], in directory: String) throws {
         switch try DataPath(path) {
-        case .followed(let path):
+        case .continuousBackup(let path):
             let since = try time ?? names.compactMap { try ContinuousBackupLogs.time(before: $0, in: path) }.min() ?? .max
             let logs = try ContinuousBackupLogs(in: path, since: since)
-            (generations, warnings, hold) = (logs.generations, logs.warnings, logs.hold)
+            (generations, warnings, readLock) = (logs.generations, logs.warnings, logs.readLock)
         case .node, .replica:
             let scratch = SQLScratch(in: directory)
             let source = try SQLSource(path, scratch)
@@ -26,7 +26,7 @@ package struct PastLogs {
             generations = [
                 ContinuousBackupLogs.Generation(cluster: source.cluster, stretches: stretches, times: 0...0, isContinuation: false)
             ]
-            (warnings, hold) = ([], nil)
+            (warnings, readLock) = ([], nil)
         case .backup, .file, .tableWithoutLog:
             throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")
         }
@@ -37,7 +37,7 @@ package struct PastLogs {
         let oldest = BackupTable(path: try scratch.path(), environment: ScratchReplay.environment)
         let stamp = copy.log.slotBeforeFirstEntry == .none ? .zero : try copy.firstStamp ?? replica.table().lastAppliedStamp
         return LogStretch(
-            shard: replica.owner.shardName, genesis: nil, log: copy.log, repeatedUpTo: nil,
+            shard: replica.owner.shardName, genesis: nil, log: copy.log, overlapEndSlot: nil,
             snapshotSlot: try copy.copyOldestTable(to: oldest) { _ in },
             copySnapshot: { try ScratchReplay.environment.fileSystem.rename(oldest.path, to: $0.path) }, stampBeforeLog: { stamp })
     }

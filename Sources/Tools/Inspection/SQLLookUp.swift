@@ -16,7 +16,7 @@ package struct SQLLookUp {
     private static let optionsWithValue: Set<String> = ["separator", "newline", "nullvalue"]
     private static let clauses: [Token] = ["group", "order", "limit"].map(Token.word)
     /// If one of these appears, an `AND` does not necessarily join two conditions that must both hold.
-    private static let ambiguous: [Token] = ["or", "between", "case"].map(Token.word)
+    private static let ambiguousKeywords: [Token] = ["or", "between", "case"].map(Token.word)
 
     /// `arguments` are those of `sqlite3`.
     package init?(arguments: [String]) {
@@ -28,7 +28,7 @@ package struct SQLLookUp {
         let rest = Array(Self.outermost(all).drop { $0 != .word("from") })
         guard rest.count > 3, case .word(let view) = rest[1], rest[2] == .word("where") else { return nil }
         let condition = rest.dropFirst(3).prefix { !Self.clauses.contains($0) }
-        guard !condition.contains(where: { Self.ambiguous.contains($0) }) else { return nil }
+        guard !condition.contains(where: { Self.ambiguousKeywords.contains($0) }) else { return nil }
         for term in condition.split(separator: Token.word("and")) {
             guard case .text(let key)? = term.last, term.dropLast() == [.word("key"), .word("=")] else { continue }
             self.view = view
@@ -67,7 +67,7 @@ package struct SQLLookUp {
             case ("-", "-"), ("/", "*"), ("[", _): return nil
             case (" ", _), ("\t", _), ("\n", _), ("\r", _): continue
             case ("'", _), ("\"", _), ("`", _):
-                guard let text = take(upTo: first, from: &rest) else { return nil }
+                guard let text = readQuoted(upTo: first, from: &rest) else { return nil }
                 tokens.append(first == "'" ? .text(text) : .other)
             default:
                 var word = String(first)
@@ -79,7 +79,7 @@ package struct SQLLookUp {
     }
 
     /// Reads up to the closing quote. A doubled quote stands for one.
-    private static func take(upTo quote: Unicode.Scalar, from rest: inout ArraySlice<Unicode.Scalar>) -> [UInt8]? {
+    private static func readQuoted(upTo quote: Unicode.Scalar, from rest: inout ArraySlice<Unicode.Scalar>) -> [UInt8]? {
         var text: [UInt8] = []
         while let next = rest.popFirst() {
             if next == quote {

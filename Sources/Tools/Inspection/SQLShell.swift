@@ -16,15 +16,16 @@ package struct SQLShell {
     private static let autoWritesViewBytesMax: UInt64 = 32 << 20
 
     private let source: SQLSource
-    private let only: [String]
-    private let isPartial: Bool
+    private let selectedShards: [String]
+    private let allowsPartialAnswer: Bool
     private let since: UInt64
 
-    /// Runs the shell, and returns its exit code. `arguments` are its options and queries. With `only`, the other shards are omitted. With
-    /// `isPartial`, a node may lack shards, and an answer may lack writes. With `readsLogs`, the view `writes` is built however long that
+    /// Runs the shell, and returns its exit code. `arguments` are its options and queries. With `selectedShards`, the other shards are omitted. With
+    /// `allowsPartialAnswer`, a node may lack shards, and an answer may lack writes. With `readsLogs`, the view `writes` is built however long that
     /// takes. That view starts at `since`.
     package static func run(
-        _ arguments: [String], on path: String, at point: RestorePoint, since: UInt64, only: [String], isPartial: Bool, readsLogs: Bool
+        _ arguments: [String], on path: String, at point: RestorePoint, since: UInt64, selectedShards: [String], allowsPartialAnswer: Bool,
+        readsLogs: Bool
     ) throws(ExitFailure) -> Int32 {
         StandardOutput.reserveForData()
         let scratch = SQLScratch()
@@ -34,18 +35,18 @@ package struct SQLShell {
             ScratchDirectory.delete(scratch.directory)
             signals.release()
         }
-        let source = try failing { try SQLSource(path, at: point, scratch) }
-        return try SQLShell(source: source, only: only, isPartial: isPartial, since: since).run(
+        let source = try mapToExitFailure { try SQLSource(path, at: point, scratch) }
+        return try SQLShell(source: source, selectedShards: selectedShards, allowsPartialAnswer: allowsPartialAnswer, since: since).run(
             arguments, in: shell, readsLogs: readsLogs, scratch)
     }
 
     private func run(_ arguments: [String], in shell: SQLProcess, readsLogs: Bool, _ scratch: SQLScratch) throws(ExitFailure) -> Int32 {
         let lookUp = SQLLookUp(arguments: arguments).flatMap { (SQLViews.keyViews + ["writes"]).contains($0.view) ? $0 : nil }
         let named = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
-        let tables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
-        let parts = try failing { try self.parts(for: lookUp, tables) }
-        for part in parts { try failing { try (part.table.missingWriteWarnings + part.table.caveats()).forEach(printWarning) } }
-        let (file, statements): (String?, [String]) = try failing {
+        let tables = SQLTables(source, scratch: scratch, isLongRunning: named == nil)
+        let parts = try mapToExitFailure { try self.parts(for: lookUp, tables) }
+        for part in parts { try mapToExitFailure { try (part.table.missingWriteWarnings + part.table.caveats()).forEach(printWarning) } }
+        let (file, statements): (String?, [String]) = try mapToExitFailure {
             try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
         }
         let script = ".timeout 5000\n" + (statements + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
@@ -55,12 +56,12 @@ package struct SQLShell {
         let code = try shell.run(on: file ?? ":memory:", after: script, arguments)
         let moved = parts.filter { source.isRunning && $0.table.haveKeysMoved }
         for part in moved { printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice") }
-        let short = source.past?.incomplete ?? []
-        let hasUnchosenWrites = try failing { try parts.contains { try $0.table.unchosenWritesWarning() != nil } }
+        let short = source.restoredTables?.incomplete ?? []
+        let hasUnchosenWrites = try mapToExitFailure { try parts.contains { try $0.table.unchosenWritesWarning() != nil } }
         let isExact =
             moved.isEmpty && !hasUnchosenWrites
             && parts.allSatisfy { $0.table.missingWriteWarnings.isEmpty && !short.contains($0.table.name) }
-        guard code != 0 || isExact || isPartial else {
+        guard code != 0 || isExact || allowsPartialAnswer else {
             throw .unavailable("the answer may be incomplete: ask again, ask another node, or accept that with --partial")
         }
         return code
@@ -72,16 +73,16 @@ package struct SQLShell {
     ) {
         var file: String?
         var hint: [String] = []
-        if source.past != nil, source.generation == nil {
-            hint = [SQLViews.refusal(of: "writes", "a node has writes only without --until and --before")]
+        if source.restoredTables != nil, source.generation == nil {
+            hint = [SQLViews.failingView(of: "writes", "a node has writes only without --until and --before")]
         } else if readsLogs || named?.contains("writes") == true {
             file = try writesFile(of: parts, key: key, scratch)
         } else if named == nil {
             do {
                 if try logBytes(of: parts) <= Self.autoWritesViewBytesMax { file = try writesFile(of: parts, key: nil, scratch) }
-                if file == nil { hint = [SQLViews.refusal(of: "writes", "the logs are long: run decree sql --writes")] }
+                if file == nil { hint = [SQLViews.failingView(of: "writes", "the logs are long: run decree sql --writes")] }
             } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
-                hint = [SQLViews.refusal(of: "writes", error.description)]
+                hint = [SQLViews.failingView(of: "writes", error.description)]
             }
         }
         let views = SQLViews(parts: parts)
@@ -100,11 +101,13 @@ package struct SQLShell {
 
     private func parts(for lookUp: SQLLookUp?, _ tables: SQLTables) throws -> [Part] {
         // `writes` needs all shards, since the logs of a key's previous shards also have writes to it.
-        guard let lookUp, lookUp.view != "writes" else { return try tables.all(only: only, isPartial: isPartial, key: lookUp?.key) }
-        if only.isEmpty, let holder = try tables.holder(of: lookUp.key) { return holder }
-        let all = try tables.all(only: only, isPartial: isPartial, key: lookUp.key)
+        guard let lookUp, lookUp.view != "writes" else {
+            return try tables.all(selectedShards: selectedShards, allowsPartialAnswer: allowsPartialAnswer, key: lookUp?.key)
+        }
+        if selectedShards.isEmpty, let holder = try tables.holder(of: lookUp.key) { return holder }
+        let all = try tables.all(selectedShards: selectedShards, allowsPartialAnswer: allowsPartialAnswer, key: lookUp.key)
         let holders: [Part] = all.filter { part in
-            (part.ranges ?? part.table.progress.keyTransfers.servedRanges).contains { $0.contains(lookUp.key) }
+            (part.ranges ?? part.table.storedTable.keyTransfers.servedRanges).contains { $0.contains(lookUp.key) }
         }
         // A view needs at least one table, even to return nothing.
         return holders.isEmpty ? Array(all.prefix(1)) : holders
@@ -121,8 +124,9 @@ package struct SQLShell {
 
     private func writesFile(of parts: [Part], key: [UInt8]?, _ scratch: SQLScratch) throws -> String {
         let view = try WritesView(key: key, since: since, scratch)
-        if let rewind = source.past?.rewind, case .followed(let path) = try DataPath(source.path) {
-            try view.add(ContinuousBackupLogs(in: path, since: since, through: source.generation), upTo: rewind, only: only)
+        if let rewind = source.restoredTables?.rewind, case .continuousBackup(let path) = try DataPath(source.path) {
+            try view.add(
+                ContinuousBackupLogs(in: path, since: since, through: source.generation), upTo: rewind, selectedShards: selectedShards)
         } else {
             try view.add(parts.map(\.table))
         }

@@ -18,7 +18,7 @@ struct SQLSource {
         /// The replica that owns the table. Nil for a backup's table.
         let replica: StoredReplica?
         /// The file's entry in `backup.json`.
-        var listing: BackupManifest.Shard?
+        var manifestEntry: BackupManifest.Shard?
     }
 
     let path: String
@@ -30,7 +30,7 @@ struct SQLSource {
     private(set) var cluster: ClusterDescription?
 
     /// The restored tables. Nil unless the source was restored to a point in time.
-    private(set) var past: PastTables?
+    private(set) var restoredTables: PastTables?
     /// The directory of the generation that was restored. Nil unless the source is a continuous backup.
     private(set) var generation: String?
 
@@ -38,7 +38,7 @@ struct SQLSource {
         self.path = path
         let kind = try DataPath(path)
         switch kind {
-        case _ where point != .end, .followed: try readPast(at: point, scratch)
+        case _ where point != .end, .continuousBackup: try readPast(at: point, scratch)
         case .file(let file, _), .tableWithoutLog(let file):
             backupShards = [Shard(name: try StoredTable(path: file).owner.shardName, path: file, replica: nil)]
             kind.warning.map(printWarning)
@@ -54,7 +54,7 @@ struct SQLSource {
         try OutputFile.makeDirectories(directory)
         let tables = try source.tables(in: directory, report: printWarning)
         backupShards = tables.paths.sorted { $0.key < $1.key }.map { Shard(name: $0, path: $1, replica: nil) }
-        past = tables
+        restoredTables = tables
         generation = source.generationDirectory
     }
 
@@ -66,7 +66,7 @@ struct SQLSource {
             guard let table = try? StoredTable(path: "\(path)/\(shard.file)"), table.appliedUpTo != Slot(shard.slot) else { continue }
             throw ExitFailure.inputOutput("\(table.path) is not the file that was backed up: take another copy or backup")
         }
-        backupShards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil, listing: $0) }
+        backupShards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil, manifestEntry: $0) }
     }
 
     private mutating func readNode(_ path: String, isReplica: Bool) throws {
@@ -111,7 +111,7 @@ struct SQLSource {
 
     /// The cluster's shards whose keys these tables do not fully cover. The source of an unfinished split still has the new shard's keys.
     /// Nil if no map says which shards exist.
-    func lacking(_ transfers: [String: KeyTransfers]) -> [String]? {
+    func missingShards(_ transfers: [String: KeyTransfers]) -> [String]? {
         guard let cluster else { return nil }
         let held: [KeyBounds] = KeyOwnership(transfers).ranges.flatMap { (name, ranges) -> [KeyBounds] in
             guard transfers[name]?.incoming == nil else { return ranges }

@@ -13,45 +13,47 @@ struct SQLTables {
     private let source: SQLSource
     private let scratch: SQLScratch
     /// Whether the shell may run for a long time. A copy would not show later writes.
-    private let staysOpen: Bool
+    private let isLongRunning: Bool
     private let start: ContinuousClock.Instant = .now
 
-    init(_ source: SQLSource, scratch: SQLScratch, staysOpen: Bool) {
+    init(_ source: SQLSource, scratch: SQLScratch, isLongRunning: Bool) {
         self.source = source
         self.scratch = scratch
-        self.staysOpen = staysOpen
+        self.isLongRunning = isLongRunning
     }
 
     /// The one table that has `key`, found without opening the others. Nil if the map and the table leave any doubt.
     func holder(of key: [UInt8]) throws -> [Part]? {
-        guard let shard = try source.owner(of: key), let table = try current([shard], key: key).first else { return nil }
-        let transfers = table.progress.keyTransfers
+        guard let shard = try source.owner(of: key), let table = try currentTables([shard], key: key).first else { return nil }
+        let transfers = table.storedTable.keyTransfers
         guard !Self.isMoving(transfers), transfers.servedRanges.contains(where: { $0.contains(key) }),
-            source.lacking([table.name: transfers])?.contains(table.name) != true
+            source.missingShards([table.name: transfers])?.contains(table.name) != true
         else { return nil }
         return [(table, nil)]
     }
 
-    /// The up-to-date tables of all shards, or of `only`. `isPartial` tolerates missing shards. With `key`, only that key must be current.
-    func all(only: [String], isPartial: Bool, key: [UInt8]?) throws -> [Part] {
+    /// The up-to-date tables of all shards, or of `selectedShards`. `allowsPartialAnswer` tolerates missing shards. With `key`, only that key must be current.
+    func all(selectedShards: [String], allowsPartialAnswer: Bool, key: [UInt8]?) throws -> [Part] {
         let (shards, withoutKeys): ([SQLSource.Shard], [String]) = try source.shards()
-        if let unknown = only.first(where: { name in !shards.contains { $0.name == name } }) {
+        if let unknown = selectedShards.first(where: { name in !shards.contains { $0.name == name } }) {
             throw ExitFailure.usage("\(source.path) has no table of '\(unknown)': it has \(NameList.text(shards.map(\.name)))")
         }
         guard !shards.isEmpty else {
             throw ExitFailure.configuration("\(source.path) has no table with keys: it is a witness, or has not joined its groups yet")
         }
-        let tables = try current(shards.filter { only.isEmpty || only.contains($0.name) }, key: key)
-        let transfers = Dictionary(tables.map { ($0.name, $0.progress.keyTransfers) }) { $1 }
-        if only.isEmpty, !isPartial, case let lacking = source.lacking(transfers) ?? withoutKeys, !lacking.isEmpty {
+        let tables = try currentTables(shards.filter { selectedShards.isEmpty || selectedShards.contains($0.name) }, key: key)
+        let transfers = Dictionary(tables.map { ($0.name, $0.storedTable.keyTransfers) }) { $1 }
+        if selectedShards.isEmpty, !allowsPartialAnswer, case let missingShards = source.missingShards(transfers) ?? withoutKeys,
+            !missingShards.isEmpty
+        {
             throw ExitFailure.configuration(
-                "this node lacks the keys of \(NameList.text(lacking)): ask a backup, or add --partial or --shard NAME before the directory"
+                "this node lacks the keys of \(NameList.text(missingShards)): ask a backup, or add --partial or --shard NAME before the directory"
             )
         }
-        if let keys = source.past?.keys { return tables.map { ($0, keys.ranges[$0.name] ?? []) } }
+        if let keys = source.restoredTables?.keys { return tables.map { ($0, keys.ranges[$0.name] ?? []) } }
         let holders = source.cluster.map { KeyOwnership(transfers, laggingIn: $0) } ?? KeyOwnership(transfers)
         return tables.map { table in
-            let hasOtherRows = Self.isMoving(table.progress.keyTransfers) || holders.lagging.contains(table.name)
+            let hasOtherRows = Self.isMoving(table.storedTable.keyTransfers) || holders.laggingShards.contains(table.name)
             return (table, hasOtherRows ? holders.ranges[table.name] ?? [] : nil)
         }
     }
@@ -59,13 +61,13 @@ struct SQLTables {
     /// Whether keys are moving. Two tables have their rows meanwhile.
     private static func isMoving(_ transfers: KeyTransfers) -> Bool { transfers.all.contains { !$0.hasArrived && $0.stage != .finished } }
 
-    private func current(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
-        let tables = try caughtUp(shards, key: key)
+    private func currentTables(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
+        let tables = try caughtUpTables(shards, key: key)
         // A participant's vote shows only in a table that has applied its whole log.
         var voters = key == nil ? tables : []
         let others = Set<String>(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
-        if !others.isEmpty { voters += try caughtUp(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
-        let parts = Dictionary(voters.map { ($0.name, $0.progress.openTransactions) }) { $1 }
+        if !others.isEmpty { voters += try caughtUpTables(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
+        let parts = Dictionary(voters.map { ($0.name, $0.storedTable.openTransactions) }) { $1 }
         for table in tables {
             let committed = table.undecided.filter { Self.isCommitted($0, parts) }
             try table.finish(committing: Dictionary(committed.map { ($0.id, $0.participants) }) { $1 })
@@ -73,14 +75,14 @@ struct SQLTables {
         return tables
     }
 
-    private func caughtUp(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
+    private func caughtUpTables(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
         for path in shards.flatMap({ [$0.path, $0.replica?.ledgerPath] }).compactMap(\.self) {
-            try StoredLogIndex.check(ofDatabase: path, isNodeRunning: source.isRunning)
+            try WALIndexVerification.check(ofDatabase: path, isNodeRunning: source.isRunning)
         }
         // All logs are read before the first wait, so that the waits overlap.
         let tables = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
         // Check a running node's tables after the waits. Otherwise the checks would use up the time that the node has to catch up.
-        for table in tables where source.isRunning { try table.follow(since: start, avoidsCopy: staysOpen) }
+        for table in tables where source.isRunning { try table.follow(since: start, avoidsCopy: isLongRunning) }
         for table in tables { try table.checkForDamage() }
         for table in tables where !source.isRunning { try table.recover() }
         return tables

@@ -40,18 +40,18 @@ struct SQLViews {
 
     /// The statements that attach or copy the tables, and create the views. `named` has the words in the queries, if they are known.
     func statements(for named: Set<String>?) -> [String] {
-        guard parts.count > 1 else { return attaching(Self.keyViews + ["guide"]) }
+        guard parts.count > 1 else { return attachStatements(Self.keyViews + ["guide"]) }
         let views = Self.keyViews + Self.shardViews + ["guide"]
         let refusals: [String] = Self.internalNames.map { name in
             let advice = needsCopies ? "" : "write SHARD.\(name), or "
-            return Self.refusal(of: name, "each shard has its own \(name): \(advice)run decree sql --shard SHARD")
+            return Self.failingView(of: name, "each shard has its own \(name): \(advice)run decree sql --shard SHARD")
         }
-        guard needsCopies else { return attaching(views) + refusals }
+        guard needsCopies else { return attachStatements(views) + refusals }
         let copied = views.filter { named?.contains($0) ?? !(Self.elementViews + [Self.prefixView]).contains($0) }
         let omitted: [String] = views.filter { !copied.contains($0) }.map {
-            Self.refusal(of: $0, "with more than \(Self.attachedMax) shards, only a query on the command line can read \($0)")
+            Self.failingView(of: $0, "with more than \(Self.attachedMax) shards, only a query on the command line can read \($0)")
         }
-        return copying(copied) + omitted + refusals
+        return copyStatements(copied) + omitted + refusals
     }
 
     /// The statements for the ledgers' views. A ledger's other names would resolve to the first shard alone, so with several shards, the
@@ -62,13 +62,13 @@ struct SQLViews {
             named.map({ !$0.isDisjoint(with: Self.ledgerViews) }) ?? (parts.count == 1)
         else {
             let advice = replicas.isEmpty ? "only a node has a ledger: ask the view writes" : "run decree sql --shard SHARD for its ledger"
-            return Self.ledgerViews.map { Self.refusal(of: $0, advice) }
+            return Self.ledgerViews.map { Self.failingView(of: $0, advice) }
         }
         do throws(StorageError) {
             // Read all entries here, since the shell does not verify their checksums.
             for replica in replicas { try replica.log.forEachEntryBatch { _ in } }
         } catch {
-            return Self.ledgerViews.map { Self.refusal(of: $0, error.description) }
+            return Self.ledgerViews.map { Self.failingView(of: $0, error.description) }
         }
         return replicas.enumerated().map { attach($1.ledgerPath, hasWAL: $1.ledgerHasWAL, as: "ledger.\($0)") }
             + Self.ledgerViews.map { view in
@@ -80,9 +80,9 @@ struct SQLViews {
     }
 
     /// A view that fails when queried. The error shows `reason` as the name of a missing table.
-    static func refusal(of view: String, _ reason: String) -> String { "CREATE TEMP VIEW \(view) AS SELECT * FROM \(quoted(reason))" }
+    static func failingView(of view: String, _ reason: String) -> String { "CREATE TEMP VIEW \(view) AS SELECT * FROM \(quoted(reason))" }
 
-    private func attaching(_ views: [String]) -> [String] {
+    private func attachStatements(_ views: [String]) -> [String] {
         // Schema names are case-insensitive, and two are reserved.
         var taken: Set<String> = ["main", "temp"]
         let schemas = parts.map(\.table.name).enumerated().map { taken.insert($1.lowercased()).inserted ? $1 : "\($1).\($0)" }
@@ -93,7 +93,7 @@ struct SQLViews {
             }
     }
 
-    private func copying(_ views: [String]) -> [String] {
+    private func copyStatements(_ views: [String]) -> [String] {
         var script = ["PRAGMA synchronous = OFF"]
         for (index, part) in parts.enumerated() where !views.isEmpty {
             let copies: [String] = views.filter { index == 0 || $0 != "guide" }.map {
@@ -105,7 +105,7 @@ struct SQLViews {
     }
 
     private func attach(_ table: CurrentTable, as schema: String) -> String {
-        attach(table.path, hasWAL: table.progress.hasWAL, as: schema)
+        attach(table.path, hasWAL: table.storedTable.hasWAL, as: schema)
     }
 
     /// A file without a write-ahead log is not in use, so it is attached as immutable. Opening it normally would leave such a log behind.

@@ -35,7 +35,7 @@ final class WritesView {
     func add(_ tables: [CurrentTable]) throws {
         var starts: [(shard: String, stamp: Stamp)] = []
         for case (let table, let replica?) in zip(tables, tables.map(\.replica)) {
-            var writes = LoggedWrites(key: key, try table.progress.refusedCommands())
+            var writes = LoggedWrites(key: key, try table.storedTable.refusedCommands())
             let names = try replica.nodeNames()
             var first: SlottedEntry?
             try replica.log.forEachEntryBatch { (entries) throws(StorageError) in
@@ -44,7 +44,7 @@ final class WritesView {
             }
             try add(table.commits.keys.flatMap { writes.commit($0) }, of: table.name, names)
             if first?.slot != Slot(1), table.loggedUpTo > .none {
-                starts.append((table.name, first?.entry.stamp ?? table.progress.lastAppliedStamp))
+                starts.append((table.name, first?.entry.stamp ?? table.storedTable.lastAppliedStamp))
             }
         }
         if let (shard, stamp) = starts.max(by: { $0.stamp < $1.stamp }), stamp.rawValue >= since {
@@ -57,24 +57,26 @@ final class WritesView {
 
     /// Adds the writes of a continuous backup, up to the instant that `rewind` reached. It replays the logs, since only that shows which
     /// writes were refused.
-    func add(_ logs: ContinuousBackupLogs, upTo rewind: Rewind, only: [String]) throws {
-        defer { withExtendedLifetime(logs.hold) {} }
-        (logs.warnings + [logs.reach]).forEach(printWarning)
+    func add(_ logs: ContinuousBackupLogs, upTo rewind: Rewind, selectedShards: [String]) throws {
+        defer { withExtendedLifetime(logs.readLock) {} }
+        (logs.warnings + [logs.coverageMessage]).forEach(printWarning)
         let replay = try ScratchReplay(scratch)
-        let shards = Set(logs.generations.flatMap { $0.stretches.map(\.shard) }).filter { only.isEmpty || only.contains($0) }
+        let shards = Set(logs.generations.flatMap { $0.stretches.map(\.shard) }).filter {
+            selectedShards.isEmpty || selectedShards.contains($0)
+        }
         for shard in shards.sorted() {
             var writes = LoggedWrites(key: key, RefusedCommandTable())
             let own = logs.generations.flatMap { all in
                 all.stretches.filter { $0.shard == shard }.map { ($0, all.cluster?.nodeNames ?? [:]) }
             }
             // Slots from before a gap may belong to another cluster.
-            let firstToCut = own.lastIndex { $0.0.repeatedUpTo == nil } ?? 0
+            let firstToCut = own.lastIndex { $0.0.overlapEndSlot == nil } ?? 0
             for (index, (stretch, names)) in own.enumerated() {
                 let end = min(stretch.log.lastSlot, Slot(index < firstToCut ? .max : rewind.cut[shard] ?? .max))
                 try stretch.copySnapshot(replay.table)
                 let settling = index < firstToCut ? [] : rewind.added[shard] ?? []
                 writes.refusals = try replay.refusals(in: stretch.log, through: end, settling: settling, of: shard)
-                try stretch.log.forEachEntryBatch(after: stretch.repeatedUpTo ?? .none, through: end) { (entries) throws(StorageError) in
+                try stretch.log.forEachEntryBatch(after: stretch.overlapEndSlot ?? .none, through: end) { (entries) throws(StorageError) in
                     try add(entries.flatMap { writes.writes(of: $0) }, of: shard, names)
                 }
             }
@@ -111,7 +113,7 @@ final class WritesView {
             write.origin, indexInLogEntry: write.position, originNodeName: node,
             writtenKeys: flush.map { .wholeDatabase(database: $0.database?.number) } ?? named(operation.writtenKeys),
             displayText: String(decoding: text, as: UTF8.self),
-            redisSyntaxText: operation.redisText + (write.isDoubtful ? "\n# unless WATCH has aborted it" : ""),
+            redisSyntaxText: operation.redisText + (write.mayBeAborted ? "\n# unless WATCH has aborted it" : ""),
             commandName: operation.commandNames.last)
     }
 

@@ -16,7 +16,7 @@ package struct CertificateFolder {
     }
 
     /// Makes the certificates of all nodes, or one for a client. An existing authority signs them.
-    package func fill(configurationPath: String, client: String?) throws(ExitFailure) {
+    package func issueCertificates(configurationPath: String, client: String?) throws(ExitFailure) {
         let cluster = try ClusterFile.cluster(at: configurationPath)
         if let client, cluster.node(named: client) != nil {
             throw .configuration("\(client) is a node: whoever has that certificate could take its place; choose another name")

@@ -39,11 +39,11 @@ struct ChosenCommands {
     }
 
     private let choice: CommandChoice
-    private let mistakenKeys: KeyFilter?
+    private let keysMistakenForPatterns: KeyFilter?
     private let shardNumbers: [String: Int32]
     private var ids: Set<ID> = []
     /// The chosen commands for which the log has only the resulting writes.
-    private var results: Set<ID> = []
+    private var effectsOnlyIDs: Set<ID> = []
     /// For each arrival in the logs, whether the replay starts before it.
     private var arrivals: [Arrival: Bool] = [:]
     private var missingNames: Set<CommandName>
@@ -54,16 +54,16 @@ struct ChosenCommands {
     /// The keys of the chosen commands that precede the oldest table, so that their former values are unknown.
     private(set) var keysWithUnknownFormerValue: Set<Key> = []
     /// Why some chosen commands can't be undone completely.
-    private(set) var shortfalls: [String] = []
+    private(set) var incompleteReasons: [String] = []
     /// The range of the chosen commands' stamps.
     private(set) var times: ClosedRange<UInt64>?
     /// How often each command occurs in the time span, regardless of the other conditions.
-    private(set) var countsInSpan: [String: Int] = [:]
+    private(set) var commandCountsInSpan: [String: Int] = [:]
 
     /// `now` is the cluster's time, taken after all entries of the logs were written.
     init(_ choice: CommandChoice, in logs: [ShardLog], now: UInt64, meanwhile: (ShardLog, Slot) throws -> Void) throws {
         self.choice = choice
-        mistakenKeys = choice.span?.keys.keysMistakenForPatterns
+        keysMistakenForPatterns = choice.span?.keys.keysMistakenForPatterns
         let shards = Set(logs.map(\.shard)).sorted()
         shardNumbers = Dictionary(uniqueKeysWithValues: zip(shards, 0...))
         missingNames = Set(choice.names)
@@ -72,7 +72,7 @@ struct ChosenCommands {
         }
         let namesBySlot = Dictionary(grouping: choice.names, by: \.slot)
         for log in logs {
-            var times = try PossibleTimes(in: log, now: now)
+            var times = try PossibleWriteTimes(in: log, now: now)
             try log.forEachEntry(meanwhile: meanwhile) { try choose(in: $0, times.next($0), of: log, named: namesBySlot[$0.slot] ?? []) }
         }
         if let name = choice.names.first(where: missingNames.contains) {
@@ -94,15 +94,15 @@ struct ChosenCommands {
     /// The keys for which a chosen flush is undone. No log says which keys it deleted, so a span selects it whatever its key filter is.
     var flushedKeys: KeyFilter { choice.span?.keys ?? .all }
 
-    func isResult(_ id: ID) -> Bool { results.contains(id) }
+    func hasOnlyEffects(_ id: ID) -> Bool { effectsOnlyIDs.contains(id) }
 
     /// Whether the receiving shard's replay starts before these keys arrive. Otherwise some of their writes are missed.
-    func isFollowed(_ departure: KeyTransfer, from shard: String) -> Bool {
+    func isArrivalReplayed(_ departure: KeyTransfer, from shard: String) -> Bool {
         let link: KeyTransfer.Link = if case .mergeInto = departure.link { .mergeFrom(ShardID(name: shard).rawValue) } else { .first }
         return departure.receiver.flatMap { arrivals[Arrival(shard: $0, link: link, attempt: departure.attempt)] } == true
     }
 
-    private mutating func note(_ command: TransferCommand, in row: SlottedEntry, of log: ShardLog) {
+    private mutating func recordArrival(_ command: TransferCommand, in row: SlottedEntry, of log: ShardLog) {
         guard case .open(let attempt, _, _, _) = command.step else { return }
         shardsToReplay.insert(log.shard)
         // If an `open` was retried, its first entry counts.
@@ -113,7 +113,7 @@ struct ChosenCommands {
         guard case .mergeFrom(let source) = command.link, let span = choice.span, span.times.lowerBound <= stamp,
             !shardNumbers.keys.contains(where: { ShardID(name: $0).rawValue == source })
         else { return }
-        shortfalls.append(
+        incompleteReasons.append(
             "the source lacks the log of a shard that was merged into \(log.shard): give --since \(TimeText.of(stamp + 1)), or the directory of decree backup --follow"
         )
     }
@@ -123,7 +123,7 @@ struct ChosenCommands {
     {
         guard case .command(let bytes) = row.entry.content else { return }
         if SessionCommand.isTransfer(bytes) {
-            if case .transfer(let command)? = row.entry.command?.mutation { note(command, in: row, of: log) }
+            if case .transfer(let command)? = row.entry.command?.mutation { recordArrival(command, in: row, of: log) }
             return
         }
         guard !names.isEmpty || choice.span?.times.overlaps(possibleTimes) == true, let entry = row.entry.command else { return }
@@ -131,7 +131,7 @@ struct ChosenCommands {
         let node = log.nodeNames[NodeID(rawValue: entry.session.node)] ?? ""
         for command in entry.mutation.loggedCommands {
             let own: [CommandName] = names.filter {
-                $0.isOf(log.shard, shardCount: shardNumbers.count) && ($0.position ?? command.position) == command.position
+                $0.isInShard(log.shard, shardCount: shardNumbers.count) && ($0.position ?? command.position) == command.position
             }
             missingNames.subtract(own)
             guard try !own.isEmpty || isInSpan(command, from: node) else { continue }
@@ -144,7 +144,7 @@ struct ChosenCommands {
             origin.position = own.contains { $0.position == nil } ? nil : command.position
             let id = id(of: origin, in: log.shard)
             ids.insert(id)
-            if command.isResult { results.insert(id) }
+            if command.hasOnlyEffects { effectsOnlyIDs.insert(id) }
             times.extend(to: row.entry.stamp.rawValue)
             if origin.position != nil { ids.insert(id.with(position: -2)) }
             shardsToReplay.insert(log.shard)
@@ -156,8 +156,8 @@ struct ChosenCommands {
     private mutating func isInSpan(_ command: LoggedCommand, from node: String) throws -> Bool {
         guard let span = choice.span else { return false }
         let names = CommandChoice.Span.names(of: command)
-        if let name = names.last { countsInSpan[name, default: 0] += 1 }
-        if let mistakenKeys, let key = command.writtenKeys.first(where: mistakenKeys.matches) {
+        if let name = names.last { commandCountsInSpan[name, default: 0] += 1 }
+        if let keysMistakenForPatterns, let key = command.writtenKeys.first(where: keysMistakenForPatterns.matches) {
             throw KeyFilter.failure(ofKeyMistakenForPattern: key)
         }
         return (span.nodes.isEmpty || span.nodes.contains(node))
@@ -200,14 +200,15 @@ struct ChosenCommands {
                     guard contains(origin, in: log.shard) else { continue }
                     keysWithUnknownFormerValue.formUnion(command.writtenKeys)
                     if command.writes.contains(where: \.isFlush) {
-                        shortfalls.append("no table shows which keys the flush at \(CommandName(shard: log.shard, origin)) has deleted")
+                        incompleteReasons.append(
+                            "no table shows which keys the flush at \(CommandName(shard: log.shard, origin)) has deleted")
                     }
                 }
             }
         }
         let lacking = Set(lackingShards.values.joined()).sorted()
         guard !lacking.isEmpty else { return }
-        shortfalls.append(
+        incompleteReasons.append(
             "the log of \(NameList.text(lacking)) lacks its part of a chosen transaction, which is older or has not ended yet")
     }
 }

@@ -14,7 +14,7 @@ package enum CommandChoice {
         /// The name in `commandNames` for an undo's own transactions.
         static let undoName = "UNDO"
         /// The name for commands of which the log has only the results. Their `DEL` and `SET` are not what a client sent.
-        static let resultName = "EVAL"
+        static let effectsOnlyName = "EVAL"
 
         /// The range that a command's stamp must lie in, in milliseconds since 1970.
         let times: ClosedRange<UInt64>
@@ -32,8 +32,9 @@ package enum CommandChoice {
         }
 
         static func names(of command: LoggedCommand) -> [String] {
-            if command.isResult { return [resultName] }
-            return command.writes.last?.operation.writtenKeys.contains(where: ToolKeys.isMark) == true ? [undoName] : command.commandNames
+            if command.hasOnlyEffects { return [effectsOnlyName] }
+            return command.writes.last?.operation.writtenKeys.contains(where: TemporaryKeyNames.isMark) == true
+                ? [undoName] : command.commandNames
         }
 
         func matchesKeys(of command: LoggedCommand) -> Bool {

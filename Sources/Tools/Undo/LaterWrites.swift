@@ -20,17 +20,17 @@ final class LaterWrites {
     }
 
     private let tails: LogTails
-    private let former: FormerValues
-    private let toolKeys: ToolKeys
+    private let formerValues: FormerValues
+    private let temporaryKeys: TemporaryKeyNames
     private var shards: [String: Shard] = [:]
     private var writtenKeys: Set<Key> = []
     /// The range of the stamps of this undo's own entries that were read so far.
-    private(set) var ownTimes: ClosedRange<UInt64>?
+    private(set) var ownStampRange: ClosedRange<UInt64>?
 
-    init(_ tails: LogTails, _ former: FormerValues, _ toolKeys: ToolKeys) {
+    init(_ tails: LogTails, _ formerValues: FormerValues, _ temporaryKeys: TemporaryKeyNames) {
         self.tails = tails
-        self.former = former
-        self.toolKeys = toolKeys
+        self.formerValues = formerValues
+        self.temporaryKeys = temporaryKeys
     }
 
     func follow(_ shard: String, after slot: Slot, serving transfers: KeyTransfers) {
@@ -39,7 +39,7 @@ final class LaterWrites {
 
     /// Reads every entry that these keys' shards chose before the call.
     func catchUp(for keys: [Key]) throws {
-        try tails.keepUp()
+        try tails.fetchNewEntries()
         for (name, shard) in shards where keys.contains(where: shard.transfers.serves) {
             try tails.catchUp(name)
             guard let log = tails.log(of: name) else { continue }
@@ -65,14 +65,14 @@ final class LaterWrites {
     private func read(_ entry: Entry, _ shard: inout Shard) {
         guard let mutation = entry.command?.mutation else { return }
         if case .transfer(let command) = mutation, case .handOver = command.step { shard.hasHandedKeysOver = true }
-        if case .resetClock = mutation { former.markAsWritten(onlyWithTTL: true, where: shard.transfers.serves) }
+        if case .resetClock = mutation { formerValues.markAsWritten(onlyWithTTL: true, where: shard.transfers.serves) }
         for command in mutation.loggedCommands {
             let keys = command.writtenKeys
-            guard keys.last.map(toolKeys.isOwnMark) != true else {
-                ownTimes.extend(to: entry.stamp.rawValue)
+            guard keys.last.map(temporaryKeys.isOwnMark) != true else {
+                ownStampRange.extend(to: entry.stamp.rawValue)
                 continue
             }
-            writtenKeys.formUnion(keys.filter(former.contains))
+            writtenKeys.formUnion(keys.filter(formerValues.contains))
             for case let flush as Flush in command.writes.map(\.operation) { shard.flushed.insert(flush.database) }
         }
     }

@@ -32,7 +32,7 @@ final class ShardReplay: WriteObserver {
     private let shard: String
     private let table: BackupTable
     private let chosen: ChosenCommands
-    private let former: FormerValues
+    private let formerValues: FormerValues
     private let onChosenChange: (TracedWrite) throws -> Void
     private var begunWrites: [Slot: BegunWrite] = [:]
     /// The first error of a callback. It is kept here, since the table's callbacks can only throw the table's error type.
@@ -40,13 +40,13 @@ final class ShardReplay: WriteObserver {
 
     /// `table` must hold the shard's state before the log's first entry.
     init(
-        of shard: String, on table: BackupTable, _ chosen: ChosenCommands, _ former: FormerValues,
+        of shard: String, on table: BackupTable, _ chosen: ChosenCommands, _ formerValues: FormerValues,
         onChosenChange: @escaping (TracedWrite) throws -> Void
     ) {
         self.shard = shard
         self.table = table
         self.chosen = chosen
-        self.former = former
+        self.formerValues = formerValues
         self.onChosenChange = onChosenChange
     }
 
@@ -71,7 +71,7 @@ final class ShardReplay: WriteObserver {
         }
         let transfers = try table.keyTransfers()
         // An unfinished command may still write its keys.
-        if !deferred.isIdle { former.markAsWritten { deferred.write($0) && transfers.serves($0) } }
+        if !deferred.isIdle { formerValues.markAsWritten { deferred.write($0) && transfers.serves($0) } }
         return transfers
     }
 
@@ -84,16 +84,16 @@ final class ShardReplay: WriteObserver {
 
     func willWrite(_ write: TracedWrite, in transfers: KeyTransfers, rows: () -> any ReadableRows) throws {
         var begun = BegunWrite(isChosen: chosen.contains(write.origin, in: shard))
-        if begun.isChosen { try recordingFailure { try look(before: write.operations, &begun, transfers, rows()) } }
-        begunWrites[write.runsAt] = begun
+        if begun.isChosen { try recordingFailure { try saveFormerValues(before: write.operations, &begun, transfers, rows()) } }
+        begunWrites[write.executionSlot] = begun
     }
 
-    private func look(
+    private func saveFormerValues(
         before operations: [any WriteOperation], _ begun: inout BegunWrite, _ transfers: KeyTransfers, _ rows: any ReadableRows
     ) throws {
         let flushed = operations.compactMap { $0 as? Flush }.map(\.database)
         func isFlushed(_ key: Key) -> Bool { flushed.contains { $0 == nil || $0 == DecreeRows.Database(of: key) } && transfers.serves(key) }
-        if !flushed.isEmpty { former.markAsWritten { isFlushed($0) && !chosen.flushedKeys.matches($0) } }
+        if !flushed.isEmpty { formerValues.markAsWritten { isFlushed($0) && !chosen.flushedKeys.matches($0) } }
         var lastID: UInt64 = 0
         while !flushed.isEmpty, case let page = try rows.keys(after: lastID, limit: Self.keysPerPage), let last = page.last {
             for (_, key) in page where isFlushed(key) {
@@ -101,9 +101,9 @@ final class ShardReplay: WriteObserver {
             }
             lastID = last.id
         }
-        for key in [operations.flatMap(\.writtenKeys), begun.flushedKeys].joined() where begun.values[key] == nil && !ToolKeys.isDraft(key)
-        {
-            if !former.contains(key) { begun.values[key] = try former.save(key, in: rows) }
+        for key in [operations.flatMap(\.writtenKeys), begun.flushedKeys].joined()
+        where begun.values[key] == nil && !TemporaryKeyNames.isDraft(key) {
+            if !formerValues.contains(key) { begun.values[key] = try formerValues.save(key, in: rows) }
         }
     }
 
@@ -112,15 +112,15 @@ final class ShardReplay: WriteObserver {
     {
         // A clock reset shifts all expiry times, but not the saved ones.
         if case .resetClock = write.mutation {
-            if isLast { former.markAsWritten(onlyWithTTL: true, where: transfers.serves) }
+            if isLast { formerValues.markAsWritten(onlyWithTTL: true, where: transfers.serves) }
             return
         }
         // A command that started before the log begins is never chosen.
-        var begun = begunWrites.removeValue(forKey: write.runsAt) ?? BegunWrite(isChosen: false)
-        defer { if !isLast { begunWrites[write.runsAt] = begun } }
+        var begun = begunWrites.removeValue(forKey: write.executionSlot) ?? BegunWrite(isChosen: false)
+        defer { if !isLast { begunWrites[write.executionSlot] = begun } }
         guard begun.isChosen else {
-            changes.keys.forEach(former.markAsWritten)
-            if !former.isEmpty, !write.isRefused, !exchange(&begun.isReported, with: true) { markKeys(of: write, transfers) }
+            changes.keys.forEach(formerValues.markAsWritten)
+            if !formerValues.isEmpty, !write.isRefused, !exchange(&begun.isReported, with: true) { markKeys(of: write, transfers) }
             return
         }
         // A multi-step flush hides its keys immediately, so they may be written again before it reaches them.
@@ -129,12 +129,12 @@ final class ShardReplay: WriteObserver {
         var hasChanged = false
         for key in keys {
             guard let value = begun.values.removeValue(forKey: key) else {
-                hasChanged = hasChanged || former.contains(key)
+                hasChanged = hasChanged || formerValues.contains(key)
                 continue
             }
             // Removing the row of an expired key changes nothing.
             if value.isAbsent, isLast, try rows().state(of: key) == nil { continue }
-            former.add(value, of: key)
+            formerValues.add(value, of: key)
             hasChanged = true
         }
         if hasChanged, !exchange(&begun.isReported, with: true) { try recordingFailure { try onChosenChange(write) } }
@@ -144,13 +144,13 @@ final class ShardReplay: WriteObserver {
     private func markKeys(of write: TracedWrite, _ transfers: KeyTransfers) {
         for operation in write.operations {
             if let flush = operation as? Flush {
-                former.markAsWritten {
+                formerValues.markAsWritten {
                     (flush.database ?? DecreeRows.Database(of: $0)) == DecreeRows.Database(of: $0) && transfers.serves($0)
                 }
             }
-            let keys = operation.writtenKeys.filter { former.contains($0) && !former.isWrittenSince($0) }
+            let keys = operation.writtenKeys.filter { formerValues.contains($0) && !formerValues.isWrittenSince($0) }
             if !keys.isEmpty, !operation.commandNames.contains(where: Self.consumingCommands.contains) {
-                keys.forEach(former.markAsWritten)
+                keys.forEach(formerValues.markAsWritten)
             }
         }
     }

@@ -23,29 +23,31 @@ package struct Undo {
     private let choice: CommandChoice
     private let target: ImportTarget
     private let report: UndoReport
-    private let toolKeys: ToolKeys
-    private let past: UndoReplay
+    private let temporaryKeys: TemporaryKeyNames
+    private let replay: UndoReplay
     /// The keys that the chosen commands changed. They are sorted, so that each shard's keys are adjacent.
     private let keys: [Key]
     /// The action for each element of `keys`.
     private var actions: [UndoAction] = []
 
     package static func run(_ choice: CommandChoice, from path: String, into access: NodeAccess, _ options: Options) throws(ExitFailure) {
-        try failing {
+        try mapToExitFailure {
             try ScratchDirectory.with { directory in
                 let report = UndoReport(isJSON: options.isJSON)
                 let target = try ImportTarget(access, waitSeconds: KeyWriter.waitSeconds)
                 let logs = try PastLogs(path, since: choice.span?.times.lowerBound, with: choice.names, in: directory)
                 let tails = try LogTails(after: logs.generations.last?.stretches ?? [], from: access, in: directory)
                 printNow("reads \(path), and compares it with \(tails.title)")
-                let toolKeys = ToolKeys()
-                let past = try UndoReplay(
-                    choice, in: logs, tails, toolKeys, report, now: UInt64(clamping: target.time()), directory: directory)
-                let keys = (past.former.keys + past.keysWithUnknownFormerValue.filter { !past.former.contains($0) }).sorted {
-                    $0.precedes($1)
-                }
+                let temporaryKeys = TemporaryKeyNames()
+                let replay = try UndoReplay(
+                    choice, in: logs, tails, temporaryKeys, report, now: UInt64(clamping: target.time()), directory: directory)
+                let keys = (replay.formerValues.keys + replay.keysWithUnknownFormerValue.filter { !replay.formerValues.contains($0) })
+                    .sorted {
+                        $0.precedes($1)
+                    }
                 var undo = Undo(
-                    options: options, choice: choice, target: target, report: report, toolKeys: toolKeys, past: past, keys: keys)
+                    options: options, choice: choice, target: target, report: report, temporaryKeys: temporaryKeys, replay: replay,
+                    keys: keys)
                 try undo.run(tails)
             }
         }
@@ -55,63 +57,65 @@ package struct Undo {
         report.printCommandCounts()
         actions = try plan(tails)
         if !keys.isEmpty { report.printPlan(keys, actions) }
-        past.shortfalls.forEach(report.note)
+        replay.incompleteReasons.forEach(report.note)
         noteOtherCommands()
         let hasChanges = actions.contains(where: \.changesKey)
-        if hasChanges, options.isConfirmed { try carryOut() }
-        let missed = missedKeys(tails)
+        if hasChanges, options.isConfirmed { try execute() }
+        let missed = unknownWritesNote(tails)
         missed.map(report.note)
-        if past.hasLogGap, actions.contains(.conflict) {
+        if replay.hasLogGap, actions.contains(.conflict) {
             report.note(
                 "the source's logs have a gap after the chosen commands, so keys count as conflicts that may not have been written")
         }
-        if hasChanges, !options.isConfirmed { report.note("NOTHING HAS CHANGED: run it again with --yes" + exactSpan) }
+        if hasChanges, !options.isConfirmed { report.note("NOTHING HAS CHANGED: run it again with --yes" + exactSpanOptions) }
         try report.finish(keys, actions, isDone: options.isConfirmed)
         try requireCompleteResult(hasMissedKeys: missed != nil)
     }
 
     private func isConflict(_ key: Key) -> Bool {
         !options.overwritesConflicts
-            && (past.former.isWrittenSince(key) || past.later.hasWritten(key) || past.later.mayHaveMissedWrites(key))
+            && (replay.formerValues.isWrittenSince(key) || replay.laterWrites.hasWritten(key)
+                || replay.laterWrites.mayHaveMissedWrites(key))
     }
 
     private func plan(_ tails: LogTails) throws -> [UndoAction] {
         let now = try target.time()
         var comparison = KeyComparison(with: target)
-        for key in keys where !past.keysWithUnknownFormerValue.contains(key) {
-            if try !comparison.add(past.former.value(of: key, now: now)) { try comparison.add(absent: key) }
-            try tails.keepUp()
+        for key in keys where !replay.keysWithUnknownFormerValue.contains(key) {
+            if try !comparison.add(replay.formerValues.value(of: key, now: now)) { try comparison.add(absent: key) }
+            try tails.fetchNewEntries()
         }
         let needed = try comparison.finish()
-        try past.later.catchUp(for: keys)
+        try replay.laterWrites.catchUp(for: keys)
         return keys.map { key in needed[key].map { $0 != .keep && isConflict(key) ? .conflict : UndoAction($0) } ?? .unknown }
     }
 
     private func noteOtherCommands() {
-        let results = CommandChoice.Span.resultName
-        if keys.isEmpty, !past.countsInSpan.isEmpty {
-            report.note("the span has these commands: \(UndoReport.text(of: past.countsInSpan))")
+        let results = CommandChoice.Span.effectsOnlyName
+        if keys.isEmpty, !replay.commandCountsInSpan.isEmpty {
+            report.note("the span has these commands: \(UndoReport.text(of: replay.commandCountsInSpan))")
         }
-        guard let names = choice.span?.commandNames, !names.isEmpty, !names.contains(results), past.countsInSpan[results] != nil else {
+        guard let names = choice.span?.commandNames, !names.isEmpty, !names.contains(results), replay.commandCountsInSpan[results] != nil
+        else {
             return
         }
         report.note("the span also has scripts, or commands such as RENAME across shards: only --command \(results) chooses those")
     }
 
     /// A note about keys that count as conflicts only because their last writes are unknown.
-    private func missedKeys(_ tails: LogTails) -> String? {
-        let count = zip(keys, actions).count { $1 == .conflict && past.later.mayHaveMissedWrites($0) }
+    private func unknownWritesNote(_ tails: LogTails) -> String? {
+        let count = zip(keys, actions).count { $1 == .conflict && replay.laterWrites.mayHaveMissedWrites($0) }
         guard count > 0 else { return nil }
         let reason = tails.problems.min { $0.key < $1.key }.map { "\($0): \($1)" } ?? "keys move to another shard"
         return "the last writes of \(counted(count, "key")) are not known, so they count as conflicts (\(reason))"
     }
 
-    private mutating func carryOut() throws {
-        if choice.span != nil { printNow("if this is interrupted, run it again with --yes" + exactSpan) }
+    private mutating func execute() throws {
+        if choice.span != nil { printNow("if this is interrupted, run it again with --yes" + exactSpanOptions) }
         let now = try target.time()
         var lateConflicts: Set<Key> = []
-        var writer = KeyWriter(target, toolKeys) { [self] keys in
-            try past.later.catchUp(for: keys)
+        var writer = KeyWriter(target, temporaryKeys) { [self] keys in
+            try replay.laterWrites.catchUp(for: keys)
             let changed = Set(keys.filter(isConflict))
             lateConflicts.formUnion(changed)
             return changed
@@ -119,7 +123,7 @@ package struct Undo {
         var progress = ThrottledProgressLine()
         let count = actions.count(where: \.changesKey)
         for (index, key) in zip(keys, actions).lazy.filter(\.1.changesKey).map(\.0).enumerated() {
-            if let value = try past.former.value(of: key, now: now) { try writer.write(value) } else { try writer.delete(key) }
+            if let value = try replay.formerValues.value(of: key, now: now) { try writer.write(value) } else { try writer.delete(key) }
             progress.print("has put back \(index) of \(counted(count, "key"))")
         }
         try writer.flush()
@@ -128,8 +132,8 @@ package struct Undo {
         printNow(
             "has put back \(counted(actions.count { $0 == .create || $0 == .overwrite }, "key")), and deleted \(actions.count { $0 == .delete })"
         )
-        try past.later.catchUp(for: keys)
-        guard let times = past.later.ownTimes else { return }
+        try replay.laterWrites.catchUp(for: keys)
+        guard let times = replay.laterWrites.ownStampRange else { return }
         report.note(
             "to undo this: --command \(CommandChoice.Span.undoName) --since \(TimeText.of(times.lowerBound)) --until \(TimeText.of(times.upperBound))"
         )
@@ -137,8 +141,8 @@ package struct Undo {
 
     /// The options that select exactly the same commands again. A span that is relative, or has no end, would select others in the next
     /// run.
-    private var exactSpan: String {
-        guard let span = choice.span, let times = past.chosenTimes else { return "" }
+    private var exactSpanOptions: String {
+        guard let span = choice.span, let times = replay.chosenTimes else { return "" }
         let exact = times.clamped(to: span.times)
         return " --since \(TimeText.of(exact.lowerBound)) --until \(TimeText.of(exact.upperBound))"
     }
@@ -150,7 +154,7 @@ package struct Undo {
                 "the source lacks the former value of \(counted(unknownCount, "key")): give the directory of decree backup --follow, or use decree restore --keys with an older backup"
             )
         }
-        guard past.shortfalls.isEmpty else { throw .unavailable("the undo is incomplete: \(past.shortfalls[0])") }
+        guard replay.incompleteReasons.isEmpty else { throw .unavailable("the undo is incomplete: \(replay.incompleteReasons[0])") }
         guard !keys.isEmpty else { throw .configuration("no chosen command has changed a key: look for the mistake with decree history") }
         let conflictCount = actions.count { $0 == .conflict }
         guard conflictCount > 0 else { return }

@@ -10,57 +10,61 @@ import DecreeStorage
 
 /// The part of an undo that reads the past: it finds the chosen commands, and replays their shards up to the present.
 struct UndoReplay {
-    let former: FormerValues
-    let later: LaterWrites
+    let formerValues: FormerValues
+    let laterWrites: LaterWrites
     let keysWithUnknownFormerValue: Set<Key>
-    let countsInSpan: [String: Int]
+    let commandCountsInSpan: [String: Int]
     let chosenTimes: ClosedRange<UInt64>?
     /// Why the source may lack chosen commands, or parts of them.
-    private(set) var shortfalls: [String]
+    private(set) var incompleteReasons: [String]
     /// Whether some keys count as written only because the logs lack a part of their history.
     private(set) var hasLogGap = false
 
     init(
-        _ choice: CommandChoice, in past: PastLogs, _ tails: LogTails, _ toolKeys: ToolKeys, _ report: UndoReport, now: UInt64,
+        _ choice: CommandChoice, in past: PastLogs, _ tails: LogTails, _ temporaryKeys: TemporaryKeyNames, _ report: UndoReport,
+        now: UInt64,
         directory: String
     )
         throws
     {
-        defer { withExtendedLifetime(past.hold) {} }
+        defer { withExtendedLifetime(past.readLock) {} }
         let periods = ShardLog.periods(in: past, tails)
         var progress = ThrottledProgressLine()
         let chosen = try ChosenCommands(choice, in: periods.flatMap(\.self), now: now) { log, slot in
             progress.print("has searched \(log.progress(at: slot))")
-            try tails.keepUp()
+            try tails.fetchNewEntries()
         }
         tails.stop(allBut: chosen.shardsToReplay)
-        former = FormerValues(try ValueSpool(path: "\(directory)/values", meanwhile: tails.keepUp))
-        later = LaterWrites(tails, former, toolKeys)
-        keysWithUnknownFormerValue = chosen.keysWithUnknownFormerValue.filter { !ToolKeys.isMark($0) && !ToolKeys.isDraft($0) }
-        countsInSpan = chosen.countsInSpan
+        formerValues = FormerValues(try ValueSpool(path: "\(directory)/values", meanwhile: tails.fetchNewEntries))
+        laterWrites = LaterWrites(tails, formerValues, temporaryKeys)
+        keysWithUnknownFormerValue = chosen.keysWithUnknownFormerValue.filter {
+            !TemporaryKeyNames.isMark($0) && !TemporaryKeyNames.isDraft($0)
+        }
+        commandCountsInSpan = chosen.commandCountsInSpan
         chosenTimes = chosen.times
-        shortfalls = try past.warnings + chosen.shortfalls + (choice.span.map { try Self.gaps(in: $0.times, past, tails) } ?? [])
+        incompleteReasons =
+            try past.warnings + chosen.incompleteReasons + (choice.span.map { try Self.gaps(in: $0.times, past, tails) } ?? [])
         let table = BackupTable(path: "\(directory)/table.sqlite", environment: ScratchReplay.environment)
         for (index, logs) in periods.enumerated() {
             // During a gap in the logs, any key may have been written.
-            if former.markAsWritten(where: { _ in true }) { hasLogGap = true }
+            if formerValues.markAsWritten(where: { _ in true }) { hasLogGap = true }
             for log in logs where chosen.shardsToReplay.contains(log.shard) && log.first.snapshotSlot != nil {
-                try tails.keepUp(during: { [copy = log.first.copySnapshot] in try copy(table) })
-                let replay = ShardReplay(of: log.shard, on: table, chosen, former) { write in
+                try tails.fetchNewEntries(during: { [copy = log.first.copySnapshot] in try copy(table) })
+                let replay = ShardReplay(of: log.shard, on: table, chosen, formerValues) { write in
                     let node = log.nodeNames[NodeID(rawValue: write.origin.session.node)]
                     let id = chosen.id(of: write.origin, in: log.shard)
-                    try report.add(write, id, isResult: chosen.isResult(id), in: log.shard, from: node)
+                    try report.add(write, id, hasOnlyEffects: chosen.hasOnlyEffects(id), in: log.shard, from: node)
                 }
                 let transfers: KeyTransfers = try replay.run(log) { slot in
                     progress.print("has replayed \(log.progress(at: slot))")
-                    try tails.keepUp()
+                    try tails.fetchNewEntries()
                 }
-                for departure in transfers.all where departure.hasLeft && !chosen.isFollowed(departure, from: log.shard) {
-                    if former.markAsWritten(where: departure.keys.contains) { hasLogGap = true }
+                for departure in transfers.all where departure.hasLeft && !chosen.isArrivalReplayed(departure, from: log.shard) {
+                    if formerValues.markAsWritten(where: departure.keys.contains) { hasLogGap = true }
                 }
-                if index == periods.count - 1 { later.follow(log.shard, after: log.end, serving: transfers) }
+                if index == periods.count - 1 { laterWrites.follow(log.shard, after: log.end, serving: transfers) }
                 if replay.hasUnfinishedChosenCommand {
-                    shortfalls.append("a chosen command has not ended yet in \(log.shard): run this again")
+                    incompleteReasons.append("a chosen command has not ended yet in \(log.shard): run this again")
                 }
             }
         }

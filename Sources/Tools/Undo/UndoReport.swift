@@ -63,13 +63,13 @@ final class UndoReport {
     }
 
     /// Reports a write. For a cross-shard transaction, this is called once for each of its writes.
-    func add(_ write: TracedWrite, _ id: ChosenCommands.ID, isResult: Bool, in shard: String, from node: String?) throws {
+    func add(_ write: TracedWrite, _ id: ChosenCommands.ID, hasOnlyEffects: Bool, in shard: String, from node: String?) throws {
         let stamp = write.origin.stamp.rawValue
         let all = write.mutation.loggedCommands
         let isTransaction = write.origin.transaction != nil || write.mutation.transaction != nil
         times.extend(to: stamp)
         if commands.insert(id).inserted {
-            let name = isResult ? CommandChoice.Span.resultName : all.last.flatMap { CommandChoice.Span.names(of: $0).last }
+            let name = hasOnlyEffects ? CommandChoice.Span.effectsOnlyName : all.last.flatMap { CommandChoice.Span.names(of: $0).last }
             countsByName[name ?? "other", default: 0] += 1
             if isTransaction { transactionCount += 1 }
         }

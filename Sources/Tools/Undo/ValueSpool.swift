@@ -17,7 +17,7 @@ final class ValueSpool {
     private let path: String
     private let descriptor: Int32
     private let meanwhile: () throws -> Void
-    private var writtenCount: UInt64 = 0
+    private var flushedByteCount: UInt64 = 0
     private var buffer = ByteWriter()
 
     /// `meanwhile` is called for each chunk, since a pass over a large value may take minutes.
@@ -33,7 +33,7 @@ final class ValueSpool {
     /// Appends the key's value. Returns its offset, and whether any part of it expires. Nil if the key does not exist.
     func add(_ key: Key, in rows: any ReadableRows) throws -> (offset: UInt64, hasTTL: Bool)? {
         guard let row = try rows.found(at: key, reading: .max) else { return nil }
-        let offset = writtenCount + UInt64(buffer.count)
+        let offset = flushedByteCount + UInt64(buffer.count)
         var hasTTL = row.expiresAt != nil
         try addRecord {
             $0.write(KeyKind(row.content.kind).rawValue)
@@ -71,7 +71,7 @@ final class ValueSpool {
 
     private func flush() throws {
         guard buffer.count > 0 else { return }
-        writtenCount += UInt64(buffer.count)
+        flushedByteCount += UInt64(buffer.count)
         try OutputFile.write(exchange(&buffer, with: ByteWriter()).bytes, to: descriptor, named: path)
     }
 
@@ -113,7 +113,8 @@ final class ValueSpool {
         case .string, nil: try body(.string(items[0][0]))
         case .hash:
             try body(
-                .hash(items.map { RDBValue.Field(name: $0[0], value: $0[1], expiresAt: $0.count > 2 ? Int64($0[2].orderedNumber()) : nil) })
+                .hash(
+                    items.map { RDBValue.Field(name: $0[0], value: $0[1], expiresAt: $0.count > 2 ? Int64($0[2].bigEndianNumber()) : nil) })
             )
         case .set: try body(.set(items.map { $0[0] }))
         case .sortedSet: try body(.sortedSet(items.map { RDBValue.Member(name: $0[0], score: Score(bytes: $0[1])) }))

@@ -120,7 +120,7 @@ extension WriteOperation {
     package var increments: Bool { self is Increment || self is HashIncrement || self is SortedSetAdd }
 
     fileprivate var tag: String? {
-        let strings = collected().strings
+        let strings = keysAndStrings().strings
         let hasTag = self is SetString || self is Append || self is HashSet || code.isCollection && name == "list push"
         return (self is SetStrings ? strings.first : hasTag ? strings.last : nil).map { String(decoding: $0, as: UTF8.self) }
     }

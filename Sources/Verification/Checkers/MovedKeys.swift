@@ -45,7 +45,7 @@ package struct MovedKeys: Sendable {
     package func problem(asCopyOf source: MovedKeys) -> String? {
         let keys = Set(contents.keys).union(source.contents.keys).sorted { $0.precedes($1) }
         let wrong: Key? = keys.first { key in
-            contents[key] != source.contents[key] && !isDue((source.contents[key] ?? contents[key])?.expiresAt, at: time)
+            contents[key] != source.contents[key] && !hasExpiryPassed((source.contents[key] ?? contents[key])?.expiresAt, at: time)
         }
         return wrong.map { "splits: the new shard begins to serve \(String(decoding: $0, as: UTF8.self)) with other contents than it had" }
     }

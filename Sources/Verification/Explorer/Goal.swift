@@ -25,8 +25,8 @@ enum Goal: String, Sendable {
         case .admission: return follows && before.readsUntil == .zero && after.readsUntil > .zero
         case .leaseAfterRestart: return follows && after.restarts > 0 && after.readsUntil > .zero
         case .nodeRenewal: if case .node? = turn.received { return follows && after.readsUntil > before.readsUntil } else { return false }
-        case .excuse: return event == .heartbeat && hasChosen && after.group.holders.count < before.group.holders.count
-        case .newLeader: return after.group.isReadable && after.group.promised != before.group.status.readsUnder
+        case .excuse: return event == .heartbeat && hasChosen && after.group.leaseHolders.count < before.group.leaseHolders.count
+        case .newLeader: return after.group.isReadable && after.group.promised != before.group.status.readBallot
         case .newMembers: return after.group.configuration != before.group.configuration
         case .floor: return before.group.level < .floor && after.group.level == .floor
         }

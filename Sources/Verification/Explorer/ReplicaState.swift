@@ -68,7 +68,7 @@ struct ReplicaState: Hashable {
     var readsUntil: Instant {
         var current = group
         leases?.update(&current)
-        return current.status.readsUnder == nil ? .zero : current.readStatus.leaseEnd ?? .zero
+        return current.status.readBallot == nil ? .zero : current.readStatus.leaseEnd ?? .zero
     }
 
     mutating func refill() {

@@ -34,7 +34,7 @@ extension Scenario {
     }
 
     func leases(of replica: ReplicaIdentity) -> NodeLeases? {
-        settings.quiescentAfter < .zero ? NodeLeases(process: replica.boot.rawValue, settings: settings) : nil
+        settings.quiescenceThreshold < .zero ? NodeLeases(process: replica.boot.rawValue, settings: settings) : nil
     }
 
     /// The replicas of a group that has just been bootstrapped. Each knows the others' identities.
@@ -44,7 +44,7 @@ extension Scenario {
             let leases = leases(of: replica)
             var group = Group(
                 state: DurableLedger().state(of: replica, in: self, appliedUpTo: .none), appliedUpTo: .none, firstMembers: members,
-                preferredLeader: nil, settings: settings, ticket: leases?.ticket(0), at: .zero)
+                preferredLeader: nil, settings: settings, heartbeatID: leases?.heartbeatID(0), at: .zero)
             for other in members.indices where other != node {
                 _ = group.step(.received(introduction(of: identity(1, of: other), to: replica)), at: .zero)
             }

@@ -91,7 +91,7 @@ extension Settings {
     static var timeless: Settings {
         var settings = bounded
         settings.reads = .quorum
-        // This makes the election timeout zero (see `grantSpan`).
+        // This makes the election timeout zero (see `grantDuration`).
         settings.lease = TimeSpan(nanoseconds: -1)
         return settings
     }
@@ -115,7 +115,7 @@ extension Settings {
     static var quiescent: Settings {
         var settings = bounded
         settings.lease = TimeSpan(nanoseconds: 2 * Scenario.unit - 1)
-        settings.quiescentAfter = TimeSpan(nanoseconds: -1)
+        settings.quiescenceThreshold = TimeSpan(nanoseconds: -1)
         return settings
     }
 
@@ -125,16 +125,16 @@ extension Settings {
         settings.electionJitter = .zero
         settings.heartbeatInterval = .zero
         settings.alpha = 8
-        settings.openNoOperationsMax = 0
-        settings.pacesCatchUp = false
-        settings.backsOff = false
+        settings.noOperationsInFlightMax = 0
+        settings.throttlesWritesForCatchUp = false
+        settings.isBackoffEnabled = false
         return settings
     }
 
     /// Settings under which a learner has caught up with its first reply, and a configuration governs two slots later.
     static var changing: Settings {
         var settings = timeless.with(alpha: 2)
-        settings.handoverStableTime = .zero
+        settings.stableTimeBeforeHandover = .zero
         return settings
     }
 
@@ -142,7 +142,7 @@ extension Settings {
     var everywhere: Settings {
         var settings = self
         settings.reads = .everywhere
-        settings.handoverStableTime = TimeSpan(nanoseconds: 20 * Scenario.unit)
+        settings.stableTimeBeforeHandover = TimeSpan(nanoseconds: 20 * Scenario.unit)
         return settings
     }
 

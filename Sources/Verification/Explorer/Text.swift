@@ -31,7 +31,7 @@ extension Message {
         case .preVoteReply(let message):
             "pre-vote reply(\(message.ballot): \(message.isGranted ? "yes" : "no"), promised \(message.promised))"
         case .prepare(let message):
-            "prepare(\(message.ballot) from slot \(message.from)" + (message.released.map { ", released \($0))" } ?? ")")
+            "prepare(\(message.ballot) from slot \(message.from)" + (message.releasedBallot.map { ", released \($0))" } ?? ")")
         case .promise(let message):
             "promise(\(message.ballot), chosen up to \(message.chosenUpTo), accepted [\(message.entries.map(\.text).joined(separator: ", "))])"
         case .rejection(let message): "rejection(\(message.ballot), promised \(message.promised))"
@@ -46,10 +46,10 @@ extension Message {
                 + "of \(message.sentAt.nanoseconds / Scenario.unit))"
         case .fetch(let message): "fetch(\(message.from)...\(message.through))"
         case .chosenEntries(let message): "chosen entries([\(message.rows.map(\.text).joined(separator: ", "))])"
-        case .handover(let message): "handover(\(message.ballot), holders \(message.holders))"
-        case .mark(let message): "mark(\(message.ballot), up to \(message.upTo), holders \(message.holders))"
+        case .handover(let message): "handover(\(message.ballot), holders \(message.leaseHolders))"
+        case .mark(let message): "mark(\(message.ballot), up to \(message.upTo), holders \(message.leaseHolders))"
         case .readGrant(let message):
-            "read grant(\(message.ballot), from \(message.probe.nanoseconds / Scenario.unit), needs \(message.needs))"
+            "read grant(\(message.ballot), from \(message.probe.nanoseconds / Scenario.unit), needs \(message.requiredSlot))"
         }
     }
 }

@@ -145,7 +145,8 @@ struct Turn {
         state.leases = scenario.leases(of: identity)
         state.group = Group(
             state: state.ledger.state(of: identity, in: scenario, appliedUpTo: table), appliedUpTo: table,
-            firstMembers: scenario.members, preferredLeader: nil, settings: scenario.settings, ticket: state.leases?.ticket(0), at: now)
+            firstMembers: scenario.members, preferredLeader: nil, settings: scenario.settings, heartbeatID: state.leases?.heartbeatID(0),
+            at: now)
         guard state.group.promised >= state.ledger.promise else {
             throw Violation(property: "a later life has forgotten the promise of \(state.ledger.promise)")
         }
@@ -164,7 +165,7 @@ struct Turn {
 extension Turn {
     private mutating func beginRead(_ required: Int) throws(Violation) {
         // A holder checks its lease when the read arrives, and a leader when the table has answered.
-        guard let ballot = state.group.status.readsUnder, state.group.leads != nil || now < state.readsUntil else { return }
+        guard let ballot = state.group.status.readBallot, state.group.leads != nil || now < state.readsUntil else { return }
         state.reads += 1
         // Many events share one unit of time. A message sent earlier in that unit must not count as sent after the read arrived.
         state.read = ReplicaState.Read(
@@ -182,12 +183,12 @@ extension Turn {
 
     private mutating func settleRead() {
         guard var read = state.read else { return }
-        if read.isConfirming || read.seen == nil, state.group.status.readsUnder != read.ballot {
+        if read.isConfirming || read.seen == nil, state.group.status.readBallot != read.ballot {
             state.read = nil
         } else if read.seen == nil, state.handed >= read.needs {
             read.seen = state.handed
             if state.group.leads == nil { serve(read) } else { state.read = read }
-        } else if read.isConfirming, let confirmedAt = state.group.confirmedAt, confirmedAt >= read.arrivedAt {
+        } else if read.isConfirming, let quorumConfirmedAt = state.group.quorumConfirmedAt, quorumConfirmedAt >= read.arrivedAt {
             serve(read)
         }
     }
@@ -217,7 +218,7 @@ extension Envelope {
                     Heartbeat(
                         ballot: message.ballot, ballotFirstSlot: message.ballotFirstSlot, chosenUpTo: message.chosenUpTo,
                         sentAt: message.sentAt,
-                        lease: message.lease, lastAcknowledged: message.lastAcknowledged, answeredProbe: nil,
+                        lease: message.lease, lastAcknowledged: message.lastAcknowledged, echoedProbe: nil,
                         quiescenceOffer: message.quiescenceOffer)))
         case .heartbeatReply(let message):
             saying(
@@ -239,7 +240,7 @@ extension NodeMessage {
     fileprivate var withoutProbes: NodeMessage {
         switch self {
         case .heartbeat(let message):
-            .heartbeat(NodeHeartbeat(sentAt: message.sentAt, lease: message.lease, groups: message.groups, answeredProbe: nil))
+            .heartbeat(NodeHeartbeat(sentAt: message.sentAt, lease: message.lease, groups: message.groups, echoedProbe: nil))
         case .reply(let message):
             .reply(NodeHeartbeatReply(sentAt: message.sentAt, groups: message.groups, probe: ProcessTime(process: 0, instant: .zero)))
         }

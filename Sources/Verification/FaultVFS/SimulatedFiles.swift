@@ -60,7 +60,7 @@ package struct SimulatedFiles: StorageFileSystem {
     }
 
     /// Does nothing, since a crash may keep any unsynced write anyway.
-    package func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError) {}
+    package func startWriteback(_ path: String, upTo end: UInt64) throws(StorageError) {}
 
     package func sync(_ path: String) throws(StorageError) {
         try storing("sync", path) { () throws(DiskError) in try process.sync(path) }
@@ -73,7 +73,7 @@ package struct SimulatedFiles: StorageFileSystem {
     /// Does nothing: links exist only for other programs, and a simulated disk has none.
     package func symlinkDatabase(_ path: String, to target: String) {}
 
-    package func tryLink(_ path: String, as link: String) {}
+    package func tryHardLink(_ path: String, as link: String) {}
 
     package func smallFile(_ path: String) -> any SmallFile { SimulatedSmallFile(path: path, process: process) }
 

@@ -5,7 +5,7 @@ import Testing
 
 extension ClusterTests.Damaged {
     /// `DECREE_DAMAGES` is the number of trials. Even seeds run on a single node, and odd ones on three.
-    @Test(.timeLimit(.minutes(600)), arguments: [1, 3]) func aBadPageGivesNoWrongAnswer(nodeCount: Int) async throws {
+    @Test(.timeLimit(.minutes(600)), arguments: [1, 3]) func aBadPageInATableFileCausesNoWrongReply(nodeCount: Int) async throws {
         let count = ProcessInfo.processInfo.environment["DECREE_DAMAGES"].flatMap { UInt64($0) } ?? 10
         let seeds = (0..<count).map { TestSeeds.first &+ $0 }.filter { $0.isMultiple(of: 2) == (nodeCount == 1) }
         guard !seeds.isEmpty else { return }

@@ -115,7 +115,7 @@ extension ClusterTests {
         }
 
         /// A restored node's log starts from a table state that the node no longer has, as a compacted log does.
-        @Test(.timeLimit(.minutes(10))) func historyWithoutBaseTableShowsOnlyTrueValues() async throws {
+        @Test(.timeLimit(.minutes(10))) func keyHistoryWithoutBaseSnapshotShowsNoWrongValue() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("MSET", "a1", "100", "n1", "100")
@@ -229,7 +229,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func sqlBeforeAChangeShowsPreviousValueUnlessItWaited() async throws {
+        @Test(.timeLimit(.minutes(5))) func sqlBeforeOptionShowsValuePrecedingANonDeferredWrite() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
                 try cluster.startAll()
                 cluster.insist("MSET", "a", "0", "n", "0")
@@ -251,7 +251,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func keyRestoreRebuildsDraftKeyThatWasFlushed() async throws {
+        @Test(.timeLimit(.minutes(3))) func flushDuringKeyRestoreLeavesNoPartialKey() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 for part in 1...10 {

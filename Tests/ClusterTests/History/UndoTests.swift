@@ -178,7 +178,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func laterNoOpWriteConflictsWithUndoUnlessRefusedOrAPop() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoConflictsWithLaterNoOpWritesExceptPopsAndRefusals() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("SET again 1;RPUSH queue 1;HSET hash f 1;SADD set 1;SET flushed 1")
                 try cluster.pipeline("MULTI;DEL again queue;SET hash oops;SADD set 2;EXEC")

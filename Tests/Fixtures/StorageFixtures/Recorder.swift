@@ -70,7 +70,7 @@ package final class Recorder: Sendable {
                     case .readsAnswered(let answers): seen.answers += answers
                     case .readsDropped(let count): seen.droppedReadCount += count
                     case .tableWriteBlockedByReader: seen.hasWaitedForReader = true
-                    case .tableBatchOutgrewDisk(let slot): seen.oversizedBatchesAfter.append(slot)
+                    case .tableBatchExceedsFreeSpace(let slot): seen.oversizedBatchesAfter.append(slot)
                     case .keyExpiryReported(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
                     case .snapshotSlotDetermined(let slot): seen.sealed.append(slot)

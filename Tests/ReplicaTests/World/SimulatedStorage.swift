@@ -153,7 +153,7 @@ final class SimulatedTable: TablePort {
     private func answer(_ query: Query, at time: ReadTime) -> Outcome {
         let (table, keys) = (life.machine.disk.table.reference, query.keys.all)
         if keys.contains(where: { $0 == life.machine.lockedKey }) { return .failed(.locked) }
-        let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.groupClockMilliseconds) }
+        let hasExpired = keys.contains { hasExpiryPassed(table.rows.state(of: $0)?.expiresAt, at: time.groupClockMilliseconds) }
         return time.failsOnUnloggedExpiry && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
     }
 

@@ -17,7 +17,7 @@ extension Group {
         stepDown(.higherBallot(message.ballot, at: candidate), now, &output)
         election.reset(at: now)
         promise(message.ballot, now, &output)
-        durability.hold(.promise(message.ballot, to: candidate, from: message.from))
+        durability.holdUntilSynced(.promise(message.ballot, to: candidate, from: message.from))
     }
 
     mutating func promise(_ ballot: Ballot, _ now: Instant, _ output: inout Output) {
@@ -67,7 +67,7 @@ extension Group {
             allBytes += row.entry.byteCount
             parts[parts.count - 1].append(row)
         }
-        return allBytes > settings.shortMessageBytesMax ? [[]] + parts : parts
+        return allBytes > settings.datagramBytesMax ? [[]] + parts : parts
     }
 
     mutating func handle(_ message: Accept, from leader: NodeID, _ now: Instant, _ output: inout Output) {
@@ -81,7 +81,7 @@ extension Group {
         learn(chosenUpTo: message.chosenUpTo, now)
         guard mayAccept(last) else { return acceptor.drop(upTo: last) }
         if message.first > acceptor.upTo.next {
-            acceptor.bufferEarly(message, settings)
+            acceptor.bufferOutOfOrder(message, settings)
             resendAcknowledgement(hasGap: true, to: leader, &output)
         } else if last > acceptor.upTo {
             var accepted: [SlottedEntry] = []
@@ -114,7 +114,7 @@ extension Group {
     /// Writes the accepted entries. Once they are durable, this replica acknowledges everything up to `acceptor.upTo`.
     mutating func writeAcceptance(of entries: [SlottedEntry] = [], _ now: Instant, _ output: inout Output) {
         write(entries: entries, isAcceptance: true, now, &output)
-        durability.hold(.accept(acceptor.accepted))
+        durability.holdUntilSynced(.accept(acceptor.accepted))
     }
 
     /// Starts the write behind an acknowledgement at the current ballot, unless there is one. Entries that were fetched, came in a
@@ -132,14 +132,14 @@ extension Group {
     }
 
     /// Sends the acknowledgement to the leader. If this replica leads, it counts its own vote.
-    mutating func acceptanceIsDurable(_ durable: DurableClaim, _ now: Instant, _ output: inout Output) {
+    mutating func handleDurableAcceptance(_ durable: DurableClaim, _ now: Instant, _ output: inout Output) {
         guard case .accept(let message) = durable.claim else { return }
         durability.lastAcceptance = durable
         if leadership?.ballot == message.ballot {
             sendMarks(backedBy: durable, &output)
             advanceChosen(now, &output)
         } else if message.ballot == promised, let leader = election.leader {
-            let hasGap = !acceptor.early.isEmpty || message.upTo < acceptor.droppedUpTo
+            let hasGap = !acceptor.outOfOrderAccepts.isEmpty || message.upTo < acceptor.droppedUpTo
             send(.accepted(Accepted(acknowledgement: message, hasGap: hasGap)), backedBy: durable, to: leader, &output)
             shareAcknowledgement(Accepted(acknowledgement: message, hasGap: false), backedBy: durable, &output)
             learnEarly(now)

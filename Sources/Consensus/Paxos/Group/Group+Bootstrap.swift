@@ -5,26 +5,26 @@ extension Group {
         if preferredLeader != self.preferredLeader { backoff.forgetHandovers() }
         self.preferredLeader = preferredLeader
         guard bootstrap.updateNodes(firstMembers: firstMembers, otherNodes: otherNodes) else { return }
-        nextIntroduction = .zero
+        nextIntroductionAt = .zero
         peers.include(firstMembers)
     }
 
     mutating func tickBootstrap(_ now: Instant, _ output: inout Output) {
-        guard now >= nextIntroduction else { return }
+        guard now >= nextIntroductionAt else { return }
         let longest = settings.introductionInterval * 10
         // Retries back off, since those of a thousand groups would slow a peer that is still starting. That peer introduces itself anyway.
         let backOff = stage != .notMember ? min((now - election.startupEndsAt) / 2, longest) : catchUp.snapshot == nil ? longest : .zero
-        nextIntroduction = now + max(backOff, settings.introductionInterval)
+        nextIntroductionAt = now + max(backOff, settings.introductionInterval)
         for node in bootstrap.recipients { introduce(to: node, wantsAnswer: true, &output) }
         // A non-member asks all nodes again, since one that had no replica may get one later and become leader.
         guard stage != .notMember else { return bootstrap.forgetNodesWithoutReplica() }
         // Advance here too, since a group of one never receives an introduction.
         advanceBootstrap(now, &output)
-        bootstrap.reportMissing(&output)
+        bootstrap.reportMissingNodes(&output)
     }
 
     mutating func handleNodeWithoutReplica(_ node: NodeID, _ now: Instant, _ output: inout Output) {
-        if !isBootstrapped, bootstrap.note(withoutReplica: node), stage == .bootstrapping { advanceBootstrap(now, &output) }
+        if !isBootstrapped, bootstrap.record(nodesWithoutReplica: node), stage == .bootstrapping { advanceBootstrap(now, &output) }
     }
 
     func introduce(to node: NodeID, wantsAnswer: Bool, _ output: inout Output) {
@@ -32,7 +32,7 @@ extension Group {
         guard !durability.isStagePending else { return }
         let members: [Configuration.Member] =
             switch stage {
-            case .bootstrapping: bootstrap.known
+            case .bootstrapping: bootstrap.knownFirstMembers
             case .ready: bootstrap.membership.genesis
             case .bootstrapped: chosen.activeMembers
             case .notMember: []
@@ -93,23 +93,23 @@ extension Group {
             stage == .bootstrapped ? [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: genesis))] : []
         for configuration in first { chosen.add(configuration) }
         var firstSettings: [ChosenSettings] = []
-        if stage == .ready, let level = bootstrap.firstLevels.common(to: genesis) {
+        if stage == .ready, let level = bootstrap.firstMemberLevels.commonLevel(to: genesis) {
             chosen.firstLevel = min(level, settings.supportedLevel)
             firstSettings = [ChosenSettings(slot: .none, settings: ReplicatedSettings(level: chosen.firstLevel, alpha: settings.alpha))]
         }
         write(membership: bootstrap.membership, configurations: first, settings: firstSettings, now, &output)
-        durability.hold(.enter(stage))
+        durability.holdUntilSynced(.enter(stage))
     }
 
-    mutating func stageIsDurable(_ stage: Stage, _ now: Instant, _ output: inout Output) {
-        nextIntroduction = now
+    mutating func handleDurableStage(_ stage: Stage, _ now: Instant, _ output: inout Output) {
+        nextIntroductionAt = now
         if stage == .ready { advanceBootstrap(now, &output) }
         if stage == .bootstrapped {
             election.reset(at: now)
             output.notices.append(.groupBootstrapped)
         }
         // Tell the peers now instead of at the next retry. Ask for an answer, since some of them may not have sent anything yet.
-        for node in bootstrap.firstPeers { introduce(to: node, wantsAnswer: true, &output) }
+        for node in bootstrap.otherFirstMembers { introduce(to: node, wantsAnswer: true, &output) }
     }
 
     /// Stops voting permanently. This replica has lost its promises, so it is safe again only once the group has replaced it.
@@ -118,7 +118,7 @@ extension Group {
         leadership = nil
         candidacy = nil
         catchUp.cancelFetch()
-        if case .notNamed = reason { bootstrap.isExcluded = true }
+        if case .notInConfiguration = reason { bootstrap.isExcluded = true }
         enter(.notMember, genesis: bootstrap.membership.genesis, reporter: reason.reporter, now, &output)
         output.notices.append(.isNotMember(reason))
     }

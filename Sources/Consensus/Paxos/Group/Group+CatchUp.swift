@@ -4,7 +4,7 @@ extension Group {
     var tableHasCapacity: Bool {
         let count = unappliedCount
         return count == 0
-            || count <= settings.applyingEntriesMax * 4
+            || count <= settings.applyQueueEntriesMax * 4
                 && log.byteCount <= min(2 * settings.leaderLogBytesMax, settings.followerLogBytesMax)
     }
 
@@ -15,24 +15,25 @@ extension Group {
 
     /// Fetches chosen slots that the leader will not send by itself. These are the slots below its ballot's first slot, and the slots that
     /// an earlier heartbeat announced as chosen but that have not arrived, or are beyond its window.
-    mutating func fetchMissing(announced: Slot, from leader: NodeID, _ now: Instant, _ output: inout Output) {
+    mutating func fetchMissingSlots(announcedChosenUpTo: Slot, from leader: NodeID, _ now: Instant, _ output: inout Output) {
         let isMissing =
-            chosenUpTo.next < acceptor.first || acceptor.upTo < acceptor.announced || acceptor.upTo.distance(to: announced) > settings.alpha
-        acceptor.note(announced: announced)
-        if isMissing, chosenUpTo < announced { fetch(through: announced, from: leader, now, &output) }
+            chosenUpTo.next < acceptor.first || acceptor.upTo < acceptor.announcedChosenUpTo
+            || acceptor.upTo.distance(to: announcedChosenUpTo) > settings.alpha
+        acceptor.record(announcedChosenUpTo: announcedChosenUpTo)
+        if isMissing, chosenUpTo < announcedChosenUpTo { fetch(through: announcedChosenUpTo, from: leader, now, &output) }
     }
 
-    mutating func fetchIfBehind(_ announced: Slot, from peer: NodeID, _ now: Instant, _ output: inout Output) {
-        if leadership == nil, chosenUpTo < announced { fetch(through: announced, from: peer, now, &output) }
+    mutating func fetchIfBehind(_ announcedChosenUpTo: Slot, from peer: NodeID, _ now: Instant, _ output: inout Output) {
+        if leadership == nil, chosenUpTo < announcedChosenUpTo { fetch(through: announcedChosenUpTo, from: peer, now, &output) }
     }
 
     mutating func fetch(through: Slot, from peer: NodeID, _ now: Instant, _ output: inout Output) {
-        if catchUp.need(through: through, from: peer, settings, at: now) { sendFetch(now, &output) }
+        if catchUp.beginOrExtendFetch(through: through, from: peer, settings, at: now) { sendFetch(now, &output) }
     }
 
     mutating func tickFetch(_ now: Instant, _ output: inout Output) {
         guard now >= catchUp.fetchDeadline else { return }
-        if catchUp.timedOut(chosenUpTo: chosenUpTo, peers: otherMemberIDs.map(\.node), settings) { sendFetch(now, &output) }
+        if catchUp.handleFetchTimeout(chosenUpTo: chosenUpTo, peers: otherMemberIDs.map(\.node), settings) { sendFetch(now, &output) }
     }
 
     mutating func sendFetch(throughAtLeast least: Slot = .none, _ now: Instant, _ output: inout Output) {
@@ -42,14 +43,14 @@ extension Group {
 
     mutating func handle(_ message: ChosenEntries, from node: NodeID, _ now: Instant, _ output: inout Output) {
         // The short last run of an answer may overtake the longer runs before it. The replica drops it and requests it again later.
-        guard message.first <= chosenUpTo.next else { return catchUp.droppedOutOfOrder(from: node) }
+        guard message.first <= chosenUpTo.next else { return catchUp.recordOutOfOrderDrop(from: node) }
         guard leadership == nil else { return }
         if message.entries.isEmpty, message.compactedUpTo >= chosenUpTo.next {
             // A late answer to a finished fetch must not cause a snapshot.
             if catchUp.isFetching || candidacy != nil { switchToSnapshot(atLeast: message.compactedUpTo, from: node, now) }
             return
         }
-        guard tableHasCapacity else { return catchUp.droppedForTable() }
+        guard tableHasCapacity else { return catchUp.recordDropForFullTable() }
         let rows = message.entries.enumerated().map { SlottedEntry(slot: message.first.advanced(by: $0), entry: $1) }
         let stored = rows.filter { $0.slot > chosenUpTo }
         guard let first = stored.first?.slot, let last = stored.last?.slot else { return }
@@ -57,19 +58,19 @@ extension Group {
         choose(upTo: last, now)
         // One transaction holds the entries and the chosen index, so the ledger stores fetched entries as chosen.
         write(entries: stored, now, &output)
-        durability.hold(.storeFetchedEntries(from: first, upTo: last))
+        durability.holdUntilSynced(.storeFetchedEntries(from: first, upTo: last))
         acceptChosenSlots(now, &output)
         extendCandidacy(withProgress: true, now)
         // Under steady writes, a distant follower that fetched only the announced slots would never get near enough to use an `accept`. So
         // after a long run it fetches further ahead, until an `accept` follows directly on the fetched slots.
-        let isChasing = node == election.leader && stored.count >= CatchUp.longRunEntries
+        let isChasing = node == election.leader && stored.count >= CatchUp.bulkFetchEntriesMin
         let ahead = last.advanced(by: 2 * settings.alpha)
-        if catchUp.received(from: node, isFollowed: message.isFollowed, chosenUpTo: chosenUpTo, settings, at: now) {
+        if catchUp.recordFetchedEntries(from: node, hasMoreMessages: message.hasMoreMessages, chosenUpTo: chosenUpTo, settings, at: now) {
             sendFetch(throughAtLeast: isChasing ? ahead : .none, now, &output)
         } else if isChasing, !catchUp.isFetching, acceptor.upTo == last {
             send(.fetch(Fetch(from: last.next, through: ahead)), to: node, &output)
         }
-        leadIfPromised(now, &output)
+        leadIfQuorumPromised(now, &output)
     }
 
     /// Counts all chosen slots as accepted, so that they are acknowledged, and accepts the buffered messages that follow them.
@@ -82,7 +83,7 @@ extension Group {
                 writeAcceptance(of: accepted, now, &output)
             }
         }
-        learn(chosenUpTo: acceptor.announced, now)
+        learn(chosenUpTo: acceptor.announcedChosenUpTo, now)
     }
 
     /// Handles a message from a member of `Peers.newerConfiguration`. This replica was away while members were replaced, so it lacks the
@@ -105,25 +106,25 @@ extension Group {
     /// Serves slots up to the chosen index from memory, or from the ledger as far as they are durable there.
     func handle(_ message: Fetch, from node: NodeID, _ output: inout Output) {
         guard message.from <= message.through, message.from > .none else { return }
-        let runs = min(Int(message.runs), settings.fetchRunsMax)
+        let messageCount = min(Int(message.messageCount), settings.messagesPerFetchMax)
         if message.from >= log.start {
-            answerFromMemory(node, from: message.from, through: min(message.through, chosenUpTo), runs: runs, &output)
+            answerFromMemory(node, from: message.from, through: min(message.through, chosenUpTo), messageCount: messageCount, &output)
         } else {
             // Serve only synced slots. In later ones the ledger may still hold an older value that was not chosen.
             let through = min(message.through, appliableUpTo, log.start.previous)
             guard through >= message.from else { return answer(node, first: message.from, [], &output) }
-            output.reads.append(LogRequest(peer: node, from: message.from, through: through, runs: runs))
+            output.reads.append(LogRequest(peer: node, from: message.from, through: through, messageCount: messageCount))
         }
     }
 
-    private func answerFromMemory(_ node: NodeID, from: Slot, through: Slot, runs: Int, _ output: inout Output) {
+    private func answerFromMemory(_ node: NodeID, from: Slot, through: Slot, messageCount: Int, _ output: inout Output) {
         var first = from
-        for run in 1...max(1, runs) {
+        for run in 1...max(1, messageCount) {
             let entries = log.entries(from: first, through: through, byteLimit: settings.messageBytesMax)
             let next = first.advanced(by: entries.count)
-            let isFollowed = run < runs && !entries.isEmpty && next <= through
-            answer(node, first: first, entries, isFollowed: isFollowed, &output)
-            guard isFollowed else { return }
+            let hasMoreMessages = run < messageCount && !entries.isEmpty && next <= through
+            answer(node, first: first, entries, hasMoreMessages: hasMoreMessages, &output)
+            guard hasMoreMessages else { return }
             first = next
         }
     }
@@ -137,20 +138,20 @@ extension Group {
         let compactedUpTo = rows.compactedUpTo <= appliedUpTo && !isWitness ? rows.compactedUpTo : .none
         if entries.isEmpty, compactedUpTo >= request.from, let index = leadership?.followers.firstIndex(where: { $0.node == request.peer })
         {
-            leadership?.followers[index].pace.recordSnapshotNeeded(at: request.from, now)
+            leadership?.followers[index].catchUpThrottle.recordSnapshotNeeded(at: request.from, now)
         }
         let next = request.from.advanced(by: entries.count)
-        let isFollowed = request.runs > 1 && !entries.isEmpty && next <= request.through
-        answer(request.peer, first: request.from, entries, compactedUpTo: compactedUpTo, isFollowed: isFollowed, &output)
-        guard isFollowed else { return }
-        output.reads.append(LogRequest(peer: request.peer, from: next, through: request.through, runs: request.runs - 1))
+        let hasMoreMessages = request.messageCount > 1 && !entries.isEmpty && next <= request.through
+        answer(request.peer, first: request.from, entries, compactedUpTo: compactedUpTo, hasMoreMessages: hasMoreMessages, &output)
+        guard hasMoreMessages else { return }
+        output.reads.append(LogRequest(peer: request.peer, from: next, through: request.through, messageCount: request.messageCount - 1))
     }
 
     private func answer(
-        _ node: NodeID, first: Slot, _ entries: [Entry], compactedUpTo: Slot = .none, isFollowed: Bool = false, _ output: inout Output
+        _ node: NodeID, first: Slot, _ entries: [Entry], compactedUpTo: Slot = .none, hasMoreMessages: Bool = false, _ output: inout Output
     ) {
         let message = ChosenEntries(
-            first: first, entries: entries, chosenUpTo: chosenUpTo, compactedUpTo: compactedUpTo, isFollowed: isFollowed)
+            first: first, entries: entries, chosenUpTo: chosenUpTo, compactedUpTo: compactedUpTo, hasMoreMessages: hasMoreMessages)
         send(.chosenEntries(message), to: node, &output)
     }
 }

@@ -2,7 +2,7 @@
 /// (docs/internals/leadership.md, "Slow disks").
 extension Group {
     /// How long this replica's syncs take, if its disk counts as slow.
-    package var slowSyncTime: TimeSpan? { disk.slowTime }
+    package var slowSyncTime: TimeSpan? { disk.syncTimeIfSlow }
 
     /// How long the ledger has been waiting for a sync. Nil unless that exceeds the stall limit.
     package func ledgerStall(at now: Instant) -> TimeSpan? {
@@ -11,15 +11,15 @@ extension Group {
     }
 
     /// The sync time to report. A stalled ledger reports at least the stall limit, since a hung disk completes no sync to measure.
-    func reportedSyncTime(at now: Instant) -> TimeSpan { max(commitTime, ledgerStall(at: now) == nil ? .zero : settings.stallLimit) }
+    func reportedSyncTime(at now: Instant) -> TimeSpan { max(effectiveSyncTime, ledgerStall(at: now) == nil ? .zero : settings.stallLimit) }
 
     /// The delay that this replica adds to a write: its disk's sync time, or the stalls of a CPU-starved node if those are longer.
-    private var commitTime: TimeSpan { max(disk.syncTime, settings.starvationDelay) }
+    private var effectiveSyncTime: TimeSpan { max(disk.syncTime, settings.starvationDelay) }
 
     mutating func record(syncTime: TimeSpan, _ now: Instant, _ output: inout Output) {
-        let wasSlow = disk.slowTime != nil
+        let wasSlow = disk.syncTimeIfSlow != nil
         disk.record(syncTime: syncTime, at: now)
-        if wasSlow != (disk.slowTime != nil) { output.notices.append(.diskChanged(slowSyncTime: disk.slowTime)) }
+        if wasSlow != (disk.syncTimeIfSlow != nil) { output.notices.append(.diskChanged(slowSyncTime: disk.syncTimeIfSlow)) }
     }
 
     var diskProbeDueAt: Instant { durability.unsyncedSince == nil ? disk.probeDueAt : .distantFuture }
@@ -31,22 +31,22 @@ extension Group {
 
     /// Whether this leader's disk is slow, and the follower's is at least three times as fast.
     func hasFasterDisk(_ follower: Follower) -> Bool {
-        guard let own = disk.slowTime, disk.suspectedSince != nil, let other = follower.syncTime else { return false }
+        guard let own = disk.syncTimeIfSlow, disk.suspectedSlowSince != nil, let other = follower.syncTime else { return false }
         return other * 3 <= own
     }
 
     /// Whether this leader's node is starved of CPU, and the follower's is not (docs/internals/leadership.md, "Starving nodes"). A node
     /// reports starvation two stalls before it hands over, so nodes that are overloaded together keep their leaders.
-    func relievesStarvation(_ follower: Follower, _ now: Instant) -> Bool {
-        guard isStarving, now >= backoff.nextHandoverAt, let other = follower.syncTime else { return false }
+    func wouldRelieveStarvation(_ follower: Follower, _ now: Instant) -> Bool {
+        guard isStarvedOfCPU, now >= backoff.nextHandoverAt, let other = follower.syncTime else { return false }
         return other < settings.baseElectionTimeout
     }
 
-    var isStarving: Bool { settings.starvation >= BackoffFactor.timeouts.maximum }
+    var isStarvedOfCPU: Bool { settings.starvationFactor >= BackoffFactor.timeouts.maximum }
 
     /// Whether the follower's disk is slow, and takes over 1.5 times as long as this replica. That is half the factor in `hasFasterDisk`,
     /// so that varying times do not move leadership back and forth.
     func hasSlowerDisk(_ follower: Follower) -> Bool {
-        follower.syncTime.map { $0 >= DiskHealth.slowSync && $0 * 2 > commitTime * 3 } ?? false
+        follower.syncTime.map { $0 >= DiskHealth.slowSyncThreshold && $0 * 2 > effectiveSyncTime * 3 } ?? false
     }
 }

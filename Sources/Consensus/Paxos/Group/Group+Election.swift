@@ -2,12 +2,12 @@
 extension Group {
     /// Whether this replica can lead. A leader reads from its table, and proposes above its chosen index. So it needs a full table that is
     /// up to date with its own log.
-    private var mayLead: Bool { isVoter && !isWitness && catchUp.snapshot == nil && table.isRolledForward }
+    private var mayLead: Bool { isVoter && !isWitness && catchUp.snapshot == nil && table.hasReplayedLog }
 
     /// When this replica becomes a candidate, unless a leader contacts it first.
     var electionDueAt: Instant {
         guard mayLead else { return .distantFuture }
-        return election.campaignsAt(notBefore: grant.endsAt, timeoutFactor: timeoutFactor(), settings)
+        return election.campaignTime(notBefore: grant.endsAt, timeoutFactor: timeoutFactor(), settings)
     }
 
     mutating func tickElection(_ now: Instant, mayCampaign: Bool, _ output: inout Output) {
@@ -18,12 +18,12 @@ extension Group {
             return mayCampaign ? startPreVote(now, &output) : election.backOffAfterRefusal(at: now, settings)
         }
         if self.candidacy?.expireReadLeases(at: now) == true {
-            leadIfPromised(now, &output)
+            leadIfQuorumPromised(now, &output)
         } else if now >= candidacy.endsAt {
-            election.noteTimeout(of: candidacy)
+            election.recordTimeout(of: candidacy)
             endCandidacy(now)
             // The parts of a promise or fetch are not arriving. Another candidate may have better links, so back off.
-            if now >= candidacy.progressAt + settings.transferTimeout { election.backOff(until: now + settings.electionTimeout * 2) }
+            if now >= candidacy.lastProgressAt + settings.transferTimeout { election.backOff(until: now + settings.electionTimeout * 2) }
         } else if now >= candidacy.deadline {
             requestVotes(now, &output)
         }
@@ -38,20 +38,20 @@ extension Group {
     private mutating func startPreVote(_ now: Instant, _ output: inout Output) {
         election.forgetLeader()
         let ballot = election.nextBallot(above: promised, of: identity.node)
-        candidacy = Candidacy(ballot: ballot, phase: .preVoting(granted: []), allowance: election.allowance, settings, at: now)
+        candidacy = Candidacy(ballot: ballot, phase: .preVoting(granted: []), extraQuorumWait: election.extraQuorumWait, settings, at: now)
         if isQuorum(with: []) { startPhaseOne(releasing: nil, now, &output) } else { requestVotes(now, &output) }
     }
 
     private mutating func requestVotes(_ now: Instant, _ output: inout Output) {
         guard let current = candidacy else { return }
-        candidacy?.asked(at: now)
+        candidacy?.recordVoteRequest(at: now)
         let preVote = ImmediateMessage.preVote(PreVote(ballot: current.ballot, chosenUpTo: chosenUpTo))
         switch current.phase {
         case .preVoting(let granted):
             for memberID in otherMemberIDs where !granted.contains(memberID) { send(preVote, to: memberID.node, &output) }
         case .preparing(let durable?):
             for memberID in otherMemberIDs {
-                if let received = candidacy?.retry(memberID, at: now) {
+                if let received = candidacy?.beginRetryIfDue(memberID, at: now) {
                     sendPrepare(current, to: memberID.node, received: received, backedBy: durable, &output)
                 } else {
                     // This acceptor has promised. The pre-vote tells it that the candidate needs more time, and checks that it is up.
@@ -65,18 +65,18 @@ extension Group {
     private func sendPrepare(
         _ current: Candidacy, to node: NodeID, received: UInt16?, backedBy durable: DurableClaim, _ output: inout Output
     ) {
-        let message = Prepare(ballot: current.ballot, from: chosenUpTo.next, released: current.released, received: received)
+        let message = Prepare(ballot: current.ballot, from: chosenUpTo.next, releasedBallot: current.releasedBallot, received: received)
         send(.prepare(message), backedBy: durable, to: node, &output)
     }
 
     /// Extends the timeout of phase 1, because a live peer is still sending a promise or fetched entries. Pre-votes are refused meanwhile.
     mutating func extendCandidacy(withProgress: Bool, _ now: Instant) {
         guard candidacy?.isPreVoting == false else { return }
-        candidacy?.heard(withProgress: withProgress, at: now)
+        candidacy?.recordPeerMessage(withProgress: withProgress, at: now)
         election.extend(from: now)
     }
 
-    private var waitsForParts: Bool { catchUp.isFetching || candidacy?.promises.contains { !$0.isComplete } ?? false }
+    private var awaitsPromiseOrFetchParts: Bool { catchUp.isFetching || candidacy?.promises.contains { !$0.isComplete } ?? false }
 
     mutating func handle(_ message: PreVote, from candidate: NodeID, _ now: Instant, _ output: inout Output) {
         guard isVoter else { return exchangeChosenSlots(with: candidate, at: message.chosenUpTo, now, &output) }
@@ -88,28 +88,30 @@ extension Group {
     private mutating func answer(_ message: PreVote, _ now: Instant, _ output: inout Output) {
         let candidate = message.ballot.node
         let isPossible = message.ballot > promised && leadership == nil
-        let isGranted = isPossible && now >= grantsPreVotesAt
+        let isGranted = isPossible && now >= preVotesAllowedFrom
         send(.preVoteReply(PreVoteReply(ballot: message.ballot, isGranted: isGranted, promised: promised)), to: candidate, &output)
-        if isPossible, !isGranted, grantsPreVotesAt < now + settings.voteRetryInterval { election.earlyPreVote = message }
+        if isPossible, !isGranted, preVotesAllowedFrom < now + settings.voteRetryInterval { election.earlyPreVote = message }
         // If two candidates pre-vote at the same time, the lower-ranked one yields. One that has already waited for an election timeout
         // does not: it is far from its quorum, and needs the answers to learn how long an election takes.
-        let isYoung = candidacy.map { $0.isPreVoting && now < $0.progressAt + settings.electionTimeout } ?? false
-        guard isGranted, candidacy == nil || isYoung && rank(of: candidate) > rank(of: identity.node) else { return }
-        if settings.backsOff, election.yield(at: now, settings) { candidacy = nil }
+        let isYoung = candidacy.map { $0.isPreVoting && now < $0.lastProgressAt + settings.electionTimeout } ?? false
+        guard isGranted, candidacy == nil || isYoung && tieBreakRank(of: candidate) > tieBreakRank(of: identity.node) else { return }
+        if settings.isBackoffEnabled, election.tryYieldToOtherCandidate(at: now, settings) { candidacy = nil }
     }
 
     /// The earliest time at which this replica grants a pre-vote. After a restart it first waits for a live leader to make contact. That
     /// leader sends a heartbeat as soon as it has answered the handshake.
-    private var grantsPreVotesAt: Instant {
+    private var preVotesAllowedFrom: Instant {
         let isIntroduced = handshake.isRequired && peers.haveAllAnswered
-        return max(election.expiresAt(settings), max(grant.endsAt, isIntroduced ? .zero : election.startupEndsAt))
+        return max(election.leaderTimeoutAt(settings), max(grant.endsAt, isIntroduced ? .zero : election.startupEndsAt))
     }
 
     /// Breaks a tie between candidates: the preferred leader wins, else the higher incarnation. Incarnations are random, so the shards of a
     /// lost node spread over the survivors.
-    private func rank(of node: NodeID) -> UInt64 { node == preferredLeader ? .max : configuration?.member(node)?.incarnation.rawValue ?? 0 }
+    private func tieBreakRank(of node: NodeID) -> UInt64 {
+        node == preferredLeader ? .max : configuration?.member(node)?.incarnation.rawValue ?? 0
+    }
 
-    var earlyPreVoteDueAt: Instant { election.earlyPreVote == nil ? .distantFuture : grantsPreVotesAt }
+    var earlyPreVoteDueAt: Instant { election.earlyPreVote == nil ? .distantFuture : preVotesAllowedFrom }
 
     mutating func tickEarlyPreVote(_ now: Instant, _ output: inout Output) {
         if now >= earlyPreVoteDueAt, let message = election.earlyPreVote.take() { answer(message, now, &output) }
@@ -125,11 +127,11 @@ extension Group {
     mutating func handle(_ message: PreVoteReply, from voter: MemberID, _ now: Instant, _ output: inout Output) {
         election.observe(message.promised)
         // Count a grant as late only between two candidacies. Successive pre-votes share a ballot, so during one it may be on time.
-        if candidacy == nil, message.isGranted { election.noteLateAnswer(to: message.ballot, isPreVote: true, at: now, settings) }
-        if candidacy?.isPreVoting == false, message.promised == candidacy?.ballot, waitsForParts {
+        if candidacy == nil, message.isGranted { election.recordLateAnswer(to: message.ballot, isPreVote: true, at: now, settings) }
+        if candidacy?.isPreVoting == false, message.promised == candidacy?.ballot, awaitsPromiseOrFetchParts {
             extendCandidacy(withProgress: false, now)
             // Direct the fetch to a live acceptor again. It may have moved on to a peer that is down, and would wait there for seconds.
-            leadIfPromised(now, &output)
+            leadIfQuorumPromised(now, &output)
         }
         guard candidacy?.isPreVoting == true, message.ballot == candidacy?.ballot else { return }
         // The voter has promised a higher ballot, so give up now. Waiting would delay the elections of this node's other groups.
@@ -143,24 +145,24 @@ extension Group {
         let ballot = election.nextBallot(above: promised, of: identity.node)
         election.reset(at: now)
         candidacy = Candidacy(
-            ballot: ballot, phase: .preparing(durable: nil), release: release, allowance: election.allowance, settings, at: now)
+            ballot: ballot, phase: .preparing(durable: nil), release: release, extraQuorumWait: election.extraQuorumWait, settings, at: now)
         promise(ballot, now, &output)
-        durability.hold(.prepare(ballot))
+        durability.holdUntilSynced(.prepare(ballot))
         output.notices.append(.isCandidate(ballot))
     }
 
-    mutating func ballotIsDurable(_ ballot: Ballot, _ durable: DurableClaim, _ now: Instant, _ output: inout Output) {
+    mutating func handleDurableBallot(_ ballot: Ballot, _ durable: DurableClaim, _ now: Instant, _ output: inout Output) {
         guard let current = candidacy, current.ballot == ballot else { return }
-        candidacy?.ballotIsDurable(durable, at: now)
+        candidacy?.handleDurableBallot(durable, at: now)
         for memberID in otherMemberIDs { sendPrepare(current, to: memberID.node, received: nil, backedBy: durable, &output) }
-        leadIfPromised(now, &output)
+        leadIfQuorumPromised(now, &output)
     }
 
     mutating func handle(_ message: Promise, from sender: MemberID, _ now: Instant, _ output: inout Output) {
-        election.noteLateAnswer(to: message.ballot, isPreVote: false, at: now, settings)
+        election.recordLateAnswer(to: message.ballot, isPreVote: false, at: now, settings)
         guard candidacy?.ballot == message.ballot, message.part < message.parts else { return }
         if candidacy?.add(message, from: sender, at: now) == true { extendCandidacy(withProgress: true, now) }
-        leadIfPromised(now, &output)
+        leadIfQuorumPromised(now, &output)
     }
 
     mutating func handle(_ message: Rejection, from sender: NodeID, _ now: Instant, _ output: inout Output) {
@@ -175,14 +177,14 @@ extension Group {
 
     mutating func handle(_ message: Handover, from leader: NodeID, _ now: Instant, _ output: inout Output) {
         guard mayLead, leadership == nil, message.ballot == promised, message.ballot.node == leader else { return }
-        election.noteHandover(grantedFor: grant.endsAt - now, settings)
+        election.estimateRoundTripFromHandover(grantedFor: grant.endsAt - now, settings)
         startPhaseOne(releasing: message, now, &output)
     }
 
     /// Becomes leader once a quorum has promised, and this replica has every slot that the quorum knows to be chosen. It fetches from an
     /// acceptor that is ahead, but does not wait for it if the others are a quorum: that acceptor may have lost the slots.
-    mutating func leadIfPromised(_ now: Instant, _ output: inout Output) {
-        guard let candidacy, case .preparing(_?) = candidacy.phase, !candidacy.awaitsHolders else { return }
+    mutating func leadIfQuorumPromised(_ now: Instant, _ output: inout Output) {
+        guard let candidacy, case .preparing(_?) = candidacy.phase, !candidacy.awaitsLeaseHolders else { return }
         let complete = candidacy.promises.filter(\.isComplete)
         let notAhead = complete.filter { $0.chosenUpTo <= chosenUpTo }
         if isQuorum(with: notAhead.map(\.memberID)) { return lead(candidacy.ballot, reported: notAhead.map(\.entries), now, &output) }

@@ -6,11 +6,11 @@ extension Group {
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
         if let handover = current.handover {
-            if now >= handover.deadline { leadership?.cancelHandover(retryAt: now + settings.handoverStableTime * 5) }
+            if now >= handover.deadline { leadership?.cancelHandover(retryAt: now + settings.stableTimeBeforeHandover * 5) }
             return
         }
         guard now >= current.handoverNotBefore else { return }
-        if handOverForReach(now, &output) { return }
+        if tryHandOverForConnectivity(now, &output) { return }
         guard current.isReady, let target = betterLeader(than: current, now) else { return }
         backoff.recordHandover(at: now, settings)
         beginHandover(to: target.node, now, &output)
@@ -19,12 +19,14 @@ extension Group {
     private func betterLeader(than current: Leadership, _ now: Instant) -> Follower? {
         let preferred = now >= backoff.nextHandoverAt ? preferredLeader : nil
         let fit = current.followers.filter { follower in
-            if relievesStarvation(follower, now) { return isFitForStarvingLeader(follower, now) }
-            return (hasFasterDisk(follower) || follower.node == preferred) && isFit(follower, now)
+            if wouldRelieveStarvation(follower, now) { return isFitForStarvingLeader(follower, now) }
+            return (hasFasterDisk(follower) || follower.node == preferred) && isFitSuccessor(follower, now)
         }
-        let targets = fit.filter { reachesEnough($0) && !hasSlowerDisk($0) }
-        if let target = targets.first(where: { $0.node == preferred }) ?? targets.max(by: { rank($0) < rank($1) }) { return target }
-        return hasFreeSpace ? nil : current.followers.first { isFit($0, now) }
+        let targets = fit.filter { hasEnoughConnectivity($0) && !hasSlowerDisk($0) }
+        if let target = targets.first(where: { $0.node == preferred }) ?? targets.max(by: { successorRank($0) < successorRank($1) }) {
+            return target
+        }
+        return hasFreeSpace ? nil : current.followers.first { isFitSuccessor($0, now) }
     }
 
     mutating func handOverToBestSuccessor(_ now: Instant, _ output: inout Output) {
@@ -32,18 +34,18 @@ extension Group {
     }
 
     mutating func beginHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
-        let timeout = settings.handoverTimeout + (farRoundTrip(to: target) ?? .zero)
+        let timeout = settings.handoverTimeout + (roundTripIfDistant(to: target) ?? .zero)
         leadership?.beginHandover(to: target, deadline: now + timeout)
         output.notices.append(.handsOver(to: target))
         // Don't wait for the slots in flight if a slow disk or a starved node would miss the deadline. The successor recovers them.
-        if slowSyncTime != nil || isStarving { releaseLease(to: target, now, &output) }
+        if slowSyncTime != nil || isStarvedOfCPU { releaseLease(to: target, now, &output) }
     }
 
     mutating func completeHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let last = leadership?.last, chosenUpTo == last, appliedUpTo == last, leadership?.follower(at: target)?.acknowledged == last
         else { return }
         // Announce the chosen index first. Otherwise the target would have to fetch the last slots.
-        if farRoundTrip(to: target) == nil { sendHeartbeats(now, &output) }
+        if roundTripIfDistant(to: target) == nil { sendHeartbeats(now, &output) }
         releaseLease(to: target, now, &output)
     }
 
@@ -58,7 +60,7 @@ extension Group {
     /// replicas that granted the lease may promise the target's ballot.
     private mutating func releaseLease(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let release = leadership?.handoverMessage else { return }
-        if let roundTrip = farRoundTrip(to: target) {
+        if let roundTrip = roundTripIfDistant(to: target) {
             // The target's first heartbeat arrives after two round trips. No other replica should campaign before then.
             let span = settings.lease * timeoutFactor() + roundTrip * 2
             sendHeartbeats(now, askingFor: span, &output)
@@ -69,7 +71,7 @@ extension Group {
     }
 
     /// The round trip time to a distant follower. Nil if the follower is near enough to be elected within the usual timeouts.
-    private func farRoundTrip(to node: NodeID) -> TimeSpan? {
+    private func roundTripIfDistant(to node: NodeID) -> TimeSpan? {
         guard let time = leadership?.follower(at: node)?.roundTrip, time > settings.candidacyTimeout / 3 else { return nil }
         return min(time, settings.roundTripMax)
     }
@@ -78,11 +80,11 @@ extension Group {
 
     func isVoter(_ follower: Follower) -> Bool { chosen.newest?.isVoter(follower.memberID) ?? false }
     func canLead(_ follower: Follower) -> Bool { isVoter(follower) && !follower.memberID.incarnation.isWitness }
-    private func isFit(_ follower: Follower, _ now: Instant) -> Bool {
-        canLead(follower) && follower.hasFreeSpace && follower.keepsUp(at: now, settings)
+    private func isFitSuccessor(_ follower: Follower, _ now: Instant) -> Bool {
+        canLead(follower) && follower.hasFreeSpace && follower.isStablyCaughtUp(at: now, settings)
     }
 
-    /// Like `isFit`, but accepts older replies, since a CPU-starved leader reads every reply late. A reply from before the group was
+    /// Like `isFitSuccessor`, but accepts older replies, since a CPU-starved leader reads every reply late. A reply from before the group was
     /// quiescent is too old, though: it would hide that the follower is starved too.
     private func isFitForStarvingLeader(_ follower: Follower, _ now: Instant) -> Bool {
         canLead(follower) && follower.hasFreeSpace && follower.isCurrent && follower.hasReported(within: settings.peerTimeout, at: now)
@@ -93,14 +95,14 @@ extension Group {
     }
 
     private func bestSuccessor(_ now: Instant) -> NodeID? {
-        leadership?.followers.filter { isLiveSuccessor($0, now) }.max { rank($0) < rank($1) }?.node
+        leadership?.followers.filter { isLiveSuccessor($0, now) }.max { successorRank($0) < successorRank($1) }?.node
     }
 
     /// Ranks a possible successor: first by an up-to-date table, then by connectivity, free disk space, and the speed of its disk.
-    private func rank(_ follower: Follower) -> (fitness: Int, acknowledged: Slot, order: Int) {
+    private func successorRank(_ follower: Follower) -> (fitness: Int, acknowledged: Slot, order: Int) {
         let canAnswer = follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha
-        let diskFitness = (follower.hasFreeSpace ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSync ? 1 : 0)
-        let fitness = (canAnswer ? 8 : 0) + (reachesEnough(follower) ? 4 : 0) + diskFitness
+        let diskFitness = (follower.hasFreeSpace ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSyncThreshold ? 1 : 0)
+        let fitness = (canAnswer ? 8 : 0) + (hasEnoughConnectivity(follower) ? 4 : 0) + diskFitness
         return (fitness, follower.acknowledged, -Int(follower.node.rawValue))
     }
 
@@ -108,24 +110,30 @@ extension Group {
 
     /// The number of voters with a two-way stream to this replica, itself included. 0 before the bootstrap. Forwarded commands and large
     /// messages need streams, while heartbeats may still pass as datagrams (docs/internals/leadership.md, "Reach").
-    var reach: Int { chosen.newest?.members.count { $0.isVoter && ($0.node == identity.node || streams.contains($0.node)) } ?? 0 }
+    var connectedVoterCount: Int {
+        chosen.newest?.members.count { $0.isVoter && ($0.node == identity.node || connectedPeers.contains($0.node)) } ?? 0
+    }
 
     /// Whether the follower is connected to as many voters as this leader, or has not said. With fewer, it would hand leadership back.
-    private func reachesEnough(_ follower: Follower) -> Bool { follower.reach == 0 || follower.reach >= reach }
+    private func hasEnoughConnectivity(_ follower: Follower) -> Bool {
+        follower.connectedVoterCount == 0 || follower.connectedVoterCount >= connectedVoterCount
+    }
 
     /// Begins a handover to a follower that is connected to more voters, and returns whether it did. Its lead must have lasted a while,
     /// since one end of a restored stream notices it before the other, and an overloaded node reads replies late.
-    private mutating func handOverForReach(_ now: Instant, _ output: inout Output) -> Bool {
+    private mutating func tryHandOverForConnectivity(_ now: Instant, _ output: inout Output) -> Bool {
         let better = leadership?.followers.filter { follower in
             isLiveSuccessor(follower, now) && follower.hasFreeSpace
-                && follower.reachesMoreSince.map { now - $0 >= settings.reachStableTime + settings.backoffExtraTime } ?? false
+                && follower.betterConnectedSince.map { now - $0 >= settings.connectivityStableTime + settings.backoffExtraTime } ?? false
         }
-        guard let target = better?.max(by: { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }) else { return false }
+        guard let target = better?.max(by: { ($0.connectedVoterCount, $0.acknowledged) < ($1.connectedVoterCount, $1.acknowledged) }) else {
+            return false
+        }
         // Without streams to a quorum, the slots in flight may never be chosen. So don't wait for them: the successor recovers them.
-        let isCutOff = !isQuorum(with: otherMemberIDs.filter { streams.contains($0.node) })
-        guard isCutOff || isReadable && target.keepsUp(at: now, settings) && now >= backoff.nextHandoverAt else { return false }
+        let isCutOff = !isQuorum(with: otherMemberIDs.filter { connectedPeers.contains($0.node) })
+        guard isCutOff || isReadable && target.isStablyCaughtUp(at: now, settings) && now >= backoff.nextHandoverAt else { return false }
         backoff.recordHandover(at: now, settings)
-        output.notices.append(.reachesMore(target.node, target.reach, than: reach))
+        output.notices.append(.peerIsBetterConnected(target.node, target.connectedVoterCount, than: connectedVoterCount))
         if isCutOff { releaseLease(to: target.node, now, &output) } else { beginHandover(to: target.node, now, &output) }
         return true
     }

@@ -1,6 +1,6 @@
 /// Heartbeats announce what is chosen, renew the lease, reveal lost messages, and tell a follower how fresh its table is.
 extension Group {
-    mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, isCrowded: Bool = false, _ output: inout Output) {
+    mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, hasManyActiveLeaders: Bool = false, _ output: inout Output) {
         expireReadLeases(now, &output)
         guard let current = leadership else { return }
         let stallLimit = settings.stallLimit + settings.backoffExtraTime
@@ -11,35 +11,36 @@ extension Group {
         {
             return resign(.tableStalled(now - since), now, &output)
         }
-        let heardAt = max(confirmedAt ?? current.since, current.since)
-        if heardAt > current.since, heardAt > now - settings.baseElectionTimeout { election.noteNearQuorum() }
+        let heardAt = max(quorumConfirmedAt ?? current.since, current.since)
+        if heardAt > current.since, heardAt > now - settings.baseElectionTimeout { election.resetExtraQuorumWait() }
         // Wait longer on a node with many active leaders. Replies may sit in its own queue, and an election would only add load.
-        let silenceMax = settings.baseElectionTimeout * 2 * max(isCrowded ? 5 : 1, longEntryFactor()) + settings.backoffExtraTime
-        if now - heardAt > silenceMax + election.allowance, heardAt != .distantFuture {
+        let silenceMax =
+            settings.baseElectionTimeout * 2 * max(hasManyActiveLeaders ? 5 : 1, largeEntryTimeoutFactor()) + settings.backoffExtraTime
+        if now - heardAt > silenceMax + election.extraQuorumWait, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
         if mayHandOver || current.handover != nil { tickHandover(now, &output) }
         tickConfiguration(now, &output)
-        tickLevel(now, &output)
-        if now >= current.nextHeartbeat { sendHeartbeats(now, isCrowded: isCrowded, &output) }
+        tickFeatureLevel(now, &output)
+        if now >= current.nextHeartbeatTime { sendHeartbeats(now, hasManyActiveLeaders: hasManyActiveLeaders, &output) }
     }
 
     /// The multiplier for failure detection timeouts. It exceeds 1 during back-off, and while large entries are in flight.
-    func timeoutFactor(expecting byteCount: Int = 0) -> Int64 { max(settings.backoff, longEntryFactor(expecting: byteCount)) }
+    func timeoutFactor(expecting byteCount: Int = 0) -> Int64 { max(settings.backoff, largeEntryTimeoutFactor(expecting: byteCount)) }
 
-    private func longEntryFactor(expecting byteCount: Int = 0) -> Int64 {
-        Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10))
+    private func largeEntryTimeoutFactor(expecting byteCount: Int = 0) -> Int64 {
+        Int64(min(1 + (log.largeEntryByteCount + byteCount) / Settings.largeEntryBytesMin, 10))
     }
 
     /// Immediately asks a quorum to confirm leadership for a waiting read, unless a heartbeat has just been sent.
     mutating func confirmLeadership(_ now: Instant, _ output: inout Output) {
-        if let end = leaseEnd, end <= now { leadership?.leaseSpans.noteLapse(at: end) }
-        if let sentAt = leadership?.lastHeartbeat, sentAt < now { sendHeartbeats(now, &output) }
+        if let end = leaseEnd, end <= now { leadership?.leaseDurations.recordLapse(at: end) }
+        if let sentAt = leadership?.lastHeartbeatTime, sentAt < now { sendHeartbeats(now, &output) }
     }
 
     /// Drops all leases and the staleness bound after a machine pause, during which the clock stood still and another replica may have been
     /// elected. Leases that this replica has granted just last longer than needed, which does no harm.
-    mutating func pauseNoticed(_ now: Instant) {
+    mutating func machinePauseDetected(_ now: Instant) {
         let since = now + TimeSpan(nanoseconds: 1)
         freshness = Freshness(notBefore: since)
         acceptor.lease = nil
@@ -47,40 +48,45 @@ extension Group {
     }
 
     /// - Parameter longGrant: how long the followers should refrain from an election, if that is longer than a lease.
-    mutating func sendHeartbeats(_ now: Instant, isCrowded: Bool = false, askingFor longGrant: TimeSpan? = nil, _ output: inout Output) {
+    mutating func sendHeartbeats(
+        _ now: Instant, hasManyActiveLeaders: Bool = false, askingFor longGrant: TimeSpan? = nil, _ output: inout Output
+    ) {
         guard let current = leadership else { return }
-        let isIdle = !hasOpenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleAfter, at: now)
-        let interval = settings.heartbeatInterval * (isCrowded ? max(3, settings.backoff) : isIdle ? 2 : 1)
-        let next = settings.nextHeartbeat(of: identity.incarnation, after: now, interval)
+        let isIdle = !hasUnchosenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleThreshold, at: now)
+        let interval = settings.heartbeatInterval * (hasManyActiveLeaders ? max(3, settings.backoff) : isIdle ? 2 : 1)
+        let next = settings.nextHeartbeatTime(of: identity.incarnation, after: now, interval)
         if let notice = leadership?.updateWritePauses(at: now, settings) { output.notices.append(notice) }
         leadership?.heartbeatSent(at: now, next: next)
         let offer = offerQuiescence(now)
         let holdsLease = leaseHolds(at: now)
-        let confirmed = confirmedAt
+        let confirmed = quorumConfirmedAt
         let horizon: Slot = horizon
         // Ask for a lease of full length if the node's shared heartbeats, or the read leases of a large group, will build on it.
-        let isFull = offer != nil || isCrowded || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
+        let isFull = offer != nil || hasManyActiveLeaders || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
         let wanted: TimeSpan =
-            !settings.leasedReads ? .zero : isFull ? settings.lease : current.leaseSpans.shortest(interval: interval, settings)
-        let lease = leadership?.leaseSpans.ask(for: wanted, at: now, lastAskedAt: current.lastHeartbeat, settings) ?? .zero
+            !settings.usesLeases
+            ? .zero : isFull ? settings.lease : current.leaseDurations.shortestSufficientDuration(interval: interval, settings)
+        let lease =
+            leadership?.leaseDurations.recordRequestedDuration(for: wanted, at: now, lastAskedAt: current.lastHeartbeatTime, settings)
+            ?? .zero
         // The leader relies only on `lease`. A longer grant just keeps the followers from starting an election.
         let longest = longGrant ?? settings.lease * timeoutFactor()
         let askedLease = longest > settings.lease ? longest : lease
         if current.isReady, let confirmed {
             // Update the leader's own staleness bound. Its horizon covers all writes acknowledged up to when it last certainly led.
-            freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: horizon, appliedUpTo: table.appliedUpTo)
+            freshness.record(probe: holdsLease ? now : min(confirmed, now), requiredSlot: horizon, appliedUpTo: table.appliedUpTo)
         }
         for (index, follower) in current.followers.enumerated() {
             let boot = peers[follower.node]?.boot
-            let probe = leadership?.followers[index].answerProbe(of: boot, confirmedAt: confirmed, holdsLease: holdsLease)
+            let probe = leadership?.followers[index].takeProbeToEcho(of: boot, quorumConfirmedAt: confirmed, holdsLease: holdsLease)
             let acknowledged = Acknowledgement(ballot: current.ballot, upTo: follower.acknowledged)
             // With an offer of quiescence, announce the full chosen index, since a follower accepts once it has applied what is announced.
-            let announced = offer == nil ? follower.window.announcement(of: chosenUpTo, in: log) : chosenUpTo
+            let announcedChosenUpTo = offer == nil ? follower.window.chosenIndexToAnnounce(of: chosenUpTo, in: log) : chosenUpTo
             let message = Heartbeat(
-                ballot: current.ballot, ballotFirstSlot: current.first, chosenUpTo: announced, sentAt: now,
+                ballot: current.ballot, ballotFirstSlot: current.first, chosenUpTo: announcedChosenUpTo, sentAt: now,
                 lease: askedLease,
                 lastAcknowledged: acknowledged.upTo >= current.first ? acknowledged : .none,
-                answeredProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAll: storedByAll, horizon: horizon)
+                echoedProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAllUpTo: storedByAllUpTo, horizon: horizon)
             send(.heartbeat(message), to: follower.node, &output)
         }
     }
@@ -90,20 +96,22 @@ extension Group {
         if message.lastAcknowledged.ballot == acceptor.ballot, message.lastAcknowledged.upTo > acceptor.upTo {
             return loseMembership(.olderCopy(.acknowledgement(message.lastAcknowledged.upTo), rememberedBy: leader), now, &output)
         }
-        if message.lease > .zero { grant.extend(for: message.ballot, until: now + settings.grantSpan(for: message.lease)) }
+        if message.lease > .zero { grant.extend(for: message.ballot, until: now + settings.grantDuration(for: message.lease)) }
         learn(chosenUpTo: message.chosenUpTo, now)
-        fetchMissing(announced: message.chosenUpTo, from: leader, now, &output)
+        fetchMissingSlots(announcedChosenUpTo: message.chosenUpTo, from: leader, now, &output)
         // Acknowledge slots that came by snapshot or fetch too, since the leader may no longer have them in memory to resend.
         if chosenUpTo >= acceptor.first { ensureAcknowledgement(now, &output) }
         requestDroppedEntries(from: leader, now, &output)
-        if let probe = message.answeredProbe { freshness.note(probe: probe, needs: message.horizon, appliedUpTo: appliedUpTo) }
-        announcedStored = message.storedByAll ?? .none
+        if let probe = message.echoedProbe { freshness.record(probe: probe, requiredSlot: message.horizon, appliedUpTo: appliedUpTo) }
+        announcedStoredUpTo = message.storedByAllUpTo ?? .none
         if let lease = acceptor.lease, now >= lease.endsAt + settings.lease { acceptor.lease = nil }
-        if let offer = message.quiescenceOffer, ticket != nil, appliedUpTo == message.chosenUpTo { quiescence = .follows(leader, offer) }
+        if let offer = message.quiescenceOffer, heartbeatID != nil, appliedUpTo == message.chosenUpTo {
+            quiescence = .follows(leader, offer)
+        }
         let reply = HeartbeatReply(
             ballot: message.ballot, sentAt: message.sentAt, acknowledgement: durability.acknowledgement, chosenUpTo: chosenUpTo,
             appliedUpTo: appliedUpTo, probe: now, hasFreeSpace: hasFreeSpace, supportedLevel: settings.supportedLevel,
-            reach: UInt8(clamping: reach),
+            connectedVoterCount: UInt8(clamping: connectedVoterCount),
             isQuiescent: quiescence != nil, storedUpTo: storedUpTo, syncTime: reportedSyncTime(at: now))
         send(.heartbeatReply(reply), to: leader, &output)
     }
@@ -114,23 +122,25 @@ extension Group {
         guard let since = leadership?.since, message.sentAt >= since, message.sentAt <= now else { return }
         let wasSilent = leadership?.followers[index].hasGoneSilent(at: now, settings) == true
         let boot = peers[memberID.node]?.boot ?? .unknown
-        let ownReach = reach
-        let confirmedBefore = confirmedAt
-        let lease = leadership?.leaseSpans.span(askedAt: message.sentAt) ?? .zero
+        let ownReach = connectedVoterCount
+        let confirmedBefore = quorumConfirmedAt
+        let lease = leadership?.leaseDurations.span(askedAt: message.sentAt) ?? .zero
         leadership?.followers[index].record(message, lease: lease, boot: boot, settings, at: now)
-        if confirmedAt != confirmedBefore { leadership?.leaseSpans.noteRenewal(after: now - message.sentAt, at: now, settings) }
+        if quorumConfirmedAt != confirmedBefore { leadership?.leaseDurations.recordRenewal(after: now - message.sentAt, at: now, settings) }
         // Limit a learner's lag to α slots, since it is promoted to voter only when it is that close to the leader.
         let lagMax = chosen.isVoter(memberID) ? .max : settings.alpha
-        if settings.pacesCatchUp {
-            leadership?.followers[index].pace.review(leader: table.appliedUpTo, follower: message.appliedUpTo, lagMax: lagMax, at: now)
+        if settings.throttlesWritesForCatchUp {
+            leadership?.followers[index].catchUpThrottle.updateShare(
+                leader: table.appliedUpTo, follower: message.appliedUpTo, lagMax: lagMax, at: now)
         }
-        leadership?.followers[index].compare(leaderApplied: table.appliedUpTo, leaderReach: ownReach, settings, at: now)
+        leadership?.followers[index].updateLagAndConnectivity(
+            leaderApplied: table.appliedUpTo, leaderConnectivity: ownReach, settings, at: now)
         record(message.acknowledgement, of: memberID, at: index, now)
         renewReadLease(at: index, answering: message, now, &output)
-        noteQuiescence(in: message, at: index, now)
+        recordQuiescenceReply(in: message, at: index, now)
         advanceChosen(now, &output)
         if wasSilent || leadership?.followers[index].window.detectLoss(heartbeatSentAt: message.sentAt, at: now) == true {
-            repairStall(at: index, now, &output)
+            resendAfterStall(at: index, now, &output)
         }
         replicate(to: index, now, &output)
     }

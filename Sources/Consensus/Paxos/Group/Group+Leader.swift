@@ -17,10 +17,11 @@ extension Group {
 
     /// How many commands this leader can accept now. 0 if this replica does not lead, or is handing over.
     package var proposalCapacity: Int {
-        guard let leadership, leadership.handover == nil, leadership.ownEntry != nil, proposalByteCapacity > 0 else { return 0 }
+        guard let leadership, leadership.handover == nil, leadership.ownEntrySlot != nil, proposalByteCapacity > 0 else { return 0 }
         let open = chosenUpTo.distance(to: leadership.last)
         let unapplied = appliedUpTo.distance(to: leadership.last)
-        return leadership.pauses.isPaused ? 0 : max(0, min(settings.alpha - open, settings.alpha + settings.applyingEntriesMax - unapplied))
+        return leadership.writePauses.isPaused
+            ? 0 : max(0, min(settings.alpha - open, settings.alpha + settings.applyQueueEntriesMax - unapplied))
     }
 
     /// How many bytes of commands this leader can accept now. The last command may exceed it.
@@ -31,7 +32,7 @@ extension Group {
     {
         guard !contents.isEmpty, let entries = leadership?.propose(contents, stamp: stamp) else { return }
         append(entries, now, &output)
-        leadership?.awaitHolders(at: now)
+        leadership?.startTimingLeaseHolders(at: now)
         planMarks(forClientsAt: origins)
     }
 
@@ -50,7 +51,7 @@ extension Group {
         leadership?.followers[index].window.resume(from: max(log.start, first), at: now)
         while let slot = leadership?.followers[index].window.nextSlot(through: last, alpha: settings.alpha) {
             let entries = sendEntries(from: slot, to: index, &output)
-            leadership?.followers[index].window.sent(entries, settings, at: now)
+            leadership?.followers[index].window.recordSent(entries, settings, at: now)
         }
     }
 
@@ -71,7 +72,7 @@ extension Group {
         guard let index = leadership?.index(of: memberID), message.acknowledgement.ballot == leadership?.ballot else { return }
         record(message.acknowledgement, of: memberID, at: index, now)
         advanceChosen(now, &output)
-        if message.hasGap { fillGap(after: message.acknowledgement.upTo, index, now, &output) }
+        if message.hasGap { resendAfterGap(after: message.acknowledgement.upTo, index, now, &output) }
         replicate(to: index, now, &output)
     }
 
@@ -79,15 +80,16 @@ extension Group {
         guard let first = leadership?.first, acknowledgement.ballot == leadership?.ballot else { return }
         leadership?.followers[index].window.acknowledge(upTo: acknowledgement.upTo, in: log, settings, at: now)
         // Remember the acknowledgement only if it covers a slot of this ballot. Otherwise its sender may have stored nothing.
-        if acknowledgement.upTo >= first { peers.note(acknowledgement, of: memberID) }
+        if acknowledgement.upTo >= first { peers.record(acknowledgement, of: memberID) }
     }
 
     /// Resends only the first message that the follower lacks, since the later ones may have arrived.
-    private mutating func fillGap(after slot: Slot, _ index: Int, _ now: Instant, _ output: inout Output) {
+    private mutating func resendAfterGap(after slot: Slot, _ index: Int, _ now: Instant, _ output: inout Output) {
         guard let current = leadership, slot == current.followers[index].acknowledged else { return }
         let first = max(slot.next, log.start, current.first)
         let bytes = log[first]?.byteCount ?? 0
-        guard first <= current.last, leadership?.followers[index].window.fillsGap(entryBytes: bytes, settings, at: now) == true else {
+        guard first <= current.last, leadership?.followers[index].window.tryBeginGapResend(entryBytes: bytes, settings, at: now) == true
+        else {
             return
         }
         switch leadership?.followers[index].window.planRepair(in: log, settings, at: now) {
@@ -98,7 +100,7 @@ extension Group {
     }
 
     /// Resends to a follower that has been silent, or that answers heartbeats and acknowledges nothing new.
-    mutating func repairStall(at index: Int, _ now: Instant, _ output: inout Output) {
+    mutating func resendAfterStall(at index: Int, _ now: Instant, _ output: inout Output) {
         guard let missing = leadership?.followers[index].acknowledged.next else { return }
         switch leadership?.followers[index].window.planRepair(in: log, settings, at: now) {
         case nil, .wait: break
@@ -109,10 +111,10 @@ extension Group {
         }
     }
 
-    mutating func noteClosedStream(to node: NodeID, _ now: Instant) {
-        election.noteClosedStream(to: node, at: now)
+    mutating func recordClosedStream(to node: NodeID, _ now: Instant) {
+        election.recordClosedStream(to: node, at: now)
         for index in leadership?.followers.indices ?? 0..<0 where leadership?.followers[index].node == node {
-            leadership?.followers[index].window.noteClosedStream()
+            leadership?.followers[index].window.recordClosedStream()
         }
     }
 
@@ -132,22 +134,22 @@ extension Group {
     mutating func advanceChosen(_ now: Instant, _ output: inout Output) {
         guard let leadership else { return }
         while true {
-            var end = min(acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next)), leadership.acknowledgedByHolders)
+            var end = min(acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next)), leadership.acknowledgedByLeaseHolders)
             if let last = chosen.lastSlot(governedWith: chosenUpTo.next) { end = min(end, last) }
             guard end > chosenUpTo else { return }
             invariant(end <= chosenUpTo.advanced(by: settings.alpha), "no slot is proposed before its configuration is known")
             choose(upTo: end, now)
             if let slot = chosen.configurations.last?.slot, slot >= leadership.first {
-                return prepareAgain(.newConfiguration, now, &output)
+                return restartPhaseOne(.newConfiguration, now, &output)
             }
-            if leadership.ownEntry == nil, chosenUpTo == leadership.last { return prepareAgain(.windowFull, now, &output) }
+            if leadership.ownEntrySlot == nil, chosenUpTo == leadership.last { return restartPhaseOne(.windowFull, now, &output) }
         }
     }
 
     /// Gives up the lease, and immediately becomes a candidate under a higher ballot. The members of a new configuration may never have
     /// promised this leader's ballot. Without a new phase 1, a candidate with a lower ballot could fetch that configuration and get a slot
     /// chosen by those members.
-    private mutating func prepareAgain(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
+    private mutating func restartPhaseOne(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
         guard let release = leadership?.handoverMessage else { return }
         stepDown(reason, now, &output)
         startPhaseOne(releasing: release, now, &output)

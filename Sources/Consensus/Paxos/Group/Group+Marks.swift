@@ -9,7 +9,7 @@ extension Group {
     package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.lease == nil ? .none : acceptor.upTo)) }
 
     /// The entries after `slot`, up to the horizon, that are not known to be chosen.
-    package func openEntries(after slot: Slot) -> [SlottedEntry] {
+    package func unchosenEntries(after slot: Slot) -> [SlottedEntry] {
         stride(from: max(slot, chosenUpTo).next, through: horizon, by: 1).map { slot in
             guard let entry = log[slot] else { violated("a replica has every open slot up to its horizon") }
             return SlottedEntry(slot: slot, entry: entry)
@@ -20,20 +20,22 @@ extension Group {
 
     /// Picks the followers that may count the votes for the slots proposed so far: those with read leases, and those whose clients wait.
     mutating func planMarks(forClientsAt nodes: [NodeID]) {
-        guard !nodes.isEmpty || leadership?.hasHolders == true, let current = leadership, mayMarkOrGrantReads else { return }
+        guard !nodes.isEmpty || leadership?.hasReadLeaseHolders == true, let current = leadership, mayMarkOrGrantReads else { return }
         // If a quorum needs more than the leader and one follower, marks help only if leaseholders send their acknowledgements around.
-        guard otherVotesNeeded == 1 || current.hasHolders else { return }
+        guard otherVotesNeeded == 1 || current.hasReadLeaseHolders else { return }
         for (index, follower) in current.followers.enumerated() where canLead(follower) {
-            if follower.holder.holdsLease || nodes.contains(follower.node) { leadership?.followers[index].awaitedMark = current.last }
+            if follower.readLeaseState.holdsLease || nodes.contains(follower.node) {
+                leadership?.followers[index].awaitedMark = current.last
+            }
         }
     }
 
     /// Sends the pending marks, which let followers count votes themselves. A mark covers only slots that the leader has synced.
     mutating func sendMarks(backedBy durable: DurableClaim, _ output: inout Output) {
-        guard leadership?.owesMarks == true, let current = leadership else { return }
+        guard leadership?.hasUnsentMarks == true, let current = leadership else { return }
         for (index, follower) in current.followers.enumerated() {
             guard let awaited = follower.awaitedMark else { continue }
-            let mark = Mark(ballot: current.ballot, upTo: min(awaited, durability.acknowledgement.upTo), holders: current.holders)
+            let mark = Mark(ballot: current.ballot, upTo: min(awaited, durability.acknowledgement.upTo), leaseHolders: current.leaseHolders)
             leadership?.mark(upTo: mark.upTo, for: index)
             send(.mark(mark), backedBy: durable, to: follower.node, &output)
         }
@@ -43,20 +45,20 @@ extension Group {
 
     mutating func handle(_ message: Mark, from leader: NodeID, _ now: Instant) {
         guard message.ballot == acceptor.ballot, message.ballot.node == leader else { return }
-        acceptor.learner.note(message)
+        acceptor.earlyLearner.record(message)
         learnEarly(now)
     }
 
     /// Counts an acknowledgement that a follower with a read lease has sent directly to this follower.
     mutating func countVote(_ acknowledgement: Acknowledgement, ofPeer memberID: MemberID, _ now: Instant) {
         guard acknowledgement.ballot == acceptor.ballot, acknowledgement.ballot.node != identity.node else { return }
-        acceptor.learner.note(acknowledged: acknowledgement.upTo, by: memberID)
+        acceptor.earlyLearner.record(acknowledged: acknowledgement.upTo, by: memberID)
         learnEarly(now)
     }
 
     mutating func learnEarly(_ now: Instant) {
         let own = durability.acknowledgement
         guard acceptor.markedUpTo > chosenUpTo, own.ballot == acceptor.ballot, !isChangeInFlight, let configuration else { return }
-        learn(chosenUpTo: acceptor.learner.chosenUpTo(own: own.upTo, of: identity.node, in: configuration), now)
+        learn(chosenUpTo: acceptor.earlyLearner.chosenUpTo(own: own.upTo, of: identity.node, in: configuration), now)
     }
 }

@@ -11,18 +11,20 @@ struct MemberRequest: Hashable, Sendable {
 extension Group {
     /// Whether a configuration or settings entry of this ballot is not chosen yet, or a configuration does not govern all open slots yet.
     /// The two kinds exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
-    var isChangeInFlight: Bool { isConfigurationPending || log.changes.contains { $0 > chosenUpTo && log[$0]?.ballot == acceptor.ballot } }
+    var isChangeInFlight: Bool {
+        isConfigurationPending || log.reconfigurationSlots.contains { $0 > chosenUpTo && log[$0]?.ballot == acceptor.ballot }
+    }
 
     /// Takes the next step in a change of members, which this leader or an earlier one has begun.
     mutating func tickConfiguration(_ now: Instant, _ output: inout Output) {
         guard let current = leadership, current.isStable, proposalCapacity > 0, let newest = chosen.configurations.last else { return }
         if isConfigurationPending {
-            return fillWindow(after: current.last, upTo: newest.slot.advanced(by: settings.alpha - 1), now, &output)
+            return proposeNoOperations(after: current.last, upTo: newest.slot.advanced(by: settings.alpha - 1), now, &output)
         }
         // A former member learns of its removal from the log, so the leader serves it until it falls silent.
         if current.followers.contains(where: { !chosen.isMember($0.memberID) }) {
             leadership?.followers = current.followers.filter {
-                chosen.isMember($0.memberID) || current.silence(of: $0, at: now) <= settings.peerTimeout
+                chosen.isMember($0.memberID) || current.timeSinceReply(of: $0, at: now) <= settings.peerTimeout
             }
         }
         if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
@@ -35,22 +37,22 @@ extension Group {
     }
 
     /// Proposes no-operations, so that a configuration governs soon even without writes.
-    private mutating func fillWindow(after last: Slot, upTo end: Slot, _ now: Instant, _ output: inout Output) {
+    private mutating func proposeNoOperations(after last: Slot, upTo end: Slot, _ now: Instant, _ output: inout Output) {
         // Limit the batch, since a large one would leave slow nodes no time for heartbeats.
-        let count = min(last.distance(to: end), proposalCapacity, settings.openNoOperationsMax - chosenUpTo.distance(to: last))
+        let count = min(last.distance(to: end), proposalCapacity, settings.noOperationsInFlightMax - chosenUpTo.distance(to: last))
         propose(Array(repeating: .noOperation, count: max(0, count)), now, &output)
     }
 
     /// Raises the feature level once every member has said that it supports a higher one.
-    mutating func tickLevel(_ now: Instant, _ output: inout Output) {
-        guard let target = nextLevel(now), !isChangeInFlight, proposalCapacity > 0 else { return }
+    mutating func tickFeatureLevel(_ now: Instant, _ output: inout Output) {
+        guard let target = nextFeatureLevel(now), !isChangeInFlight, proposalCapacity > 0 else { return }
         output.notices.append(.raisesLevel(target))
         propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
     }
 
     /// The higher feature level that every member supports, if any. Two levels need no confirmation: the oldest supported one, since older
     /// programs are refused, and the one that the first members reported during the bootstrap.
-    func nextLevel(_ now: Instant) -> FeatureLevel? {
+    func nextFeatureLevel(_ now: Instant) -> FeatureLevel? {
         let certain = max(.floor, chosen.newest?.number == 1 ? chosen.firstLevel : .floor)
         if level < certain { return certain }
         guard leadership?.isStable == true, let supported = leadership?.levelSupportedByAll(at: now, settings) else { return nil }
@@ -61,7 +63,7 @@ extension Group {
 
     mutating func proposeReplacement(of node: NodeID, _ now: Instant, _ output: inout Output) -> ReplacementAnswer {
         guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
-        guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isNotOtherMember) }
+        guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isLeaderOrNotMember) }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
         guard newcomer.level >= level else { return .refused(.isTooOld(for: level)) }
         // Remove the lost member's vote now. Otherwise the quorum would still count it while the learner catches up.
@@ -70,7 +72,9 @@ extension Group {
         guard !next.members.hasWitnessQuorum, !next.members.filter(\.isVoter).hasWitnessQuorum else { return .refused(.tooManyWitnesses) }
         // This keeps a live member from being replaced by mistake. Silence does not prove that it is dead, and safety does not depend on
         // it.
-        guard current.silence(of: current.follower(at: node), at: now) > settings.peerTimeout else { return .refused(.mayBeAlive) }
+        guard current.timeSinceReply(of: current.follower(at: node), at: now) > settings.peerTimeout else {
+            return .refused(.memberMayBeAlive)
+        }
         guard level >= .floor, !isChangeInFlight else { return .refused(.changeInFlight) }
         guard proposalCapacity > 0 else { return .refused(.slotWindowIsFull) }
         propose([.configuration(next)], now, &output)
@@ -114,15 +118,17 @@ extension Group {
         let wanted = newest.members.filter { nodes.contains($0.node) }
         guard wanted.count == nodes.count, wanted.allSatisfy({ $0.isVoter || hasCaughtUp($0, now) }) else { return }
         // Wait until most of the new members are up. Otherwise the group would lose its quorum.
-        guard wanted.count(where: { isUp($0, now) }) > wanted.count / 2 else { return }
+        guard wanted.count(where: { isUpAndCurrent($0, now) }) > wanted.count / 2 else { return }
         // A new witness lacks the older slots. So wait until no full replica needs them from the members that leave.
-        if wanted.contains(where: \.isWitness), wanted.hasWitnessQuorum || wanted.contains(where: { !$0.isWitness && !isUp($0, now) }) {
+        if wanted.contains(where: \.isWitness),
+            wanted.hasWitnessQuorum || wanted.contains(where: { !$0.isWitness && !isUpAndCurrent($0, now) })
+        {
             return
         }
         var next = wanted.map { Configuration.Member($0.memberID) }
         if !nodes.contains(identity.node) {
             // A leader does not remove itself. It hands over to a remaining member, as soon as one of them is a voter.
-            if let target = wanted.first(where: { $0.isVoter && !$0.isWitness && isUp($0, now) }) {
+            if let target = wanted.first(where: { $0.isVoter && !$0.isWitness && isUpAndCurrent($0, now) }) {
                 return beginHandover(to: target.node, now, &output)
             }
             next.append(Configuration.Member(identity.memberID))
@@ -137,9 +143,9 @@ extension Group {
         propose([.configuration(Configuration(number: newest.number + 1, members: members))], now, &output)
     }
 
-    private func isUp(_ member: Configuration.Member, _ now: Instant) -> Bool {
+    private func isUpAndCurrent(_ member: Configuration.Member, _ now: Instant) -> Bool {
         member.memberID == identity.memberID
-            || leadership?.followers.contains { $0.memberID == member.memberID && $0.keepsUp(at: now, settings) } ?? false
+            || leadership?.followers.contains { $0.memberID == member.memberID && $0.isStablyCaughtUp(at: now, settings) } ?? false
     }
 
     private func isCurrent(_ learner: Configuration.Member, _ now: Instant) -> Bool {
@@ -150,9 +156,10 @@ extension Group {
 
     private func hasCaughtUp(_ learner: Configuration.Member, _ now: Instant) -> Bool {
         guard let leadership, let follower = leadership.followers.first(where: { $0.memberID == learner.memberID }) else { return false }
-        guard follower.keepsUp(at: now, settings), let since = follower.currentSince else { return false }
+        guard follower.isStablyCaughtUp(at: now, settings), let since = follower.caughtUpSince else { return false }
         // Also accept a learner that has kept up for long. Under steady writes, a distant one always lags by a round trip.
-        return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8 || now - since >= settings.handoverStableTime * 4
+        return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8
+            || now - since >= settings.stableTimeBeforeHandover * 4
     }
 
     // MARK: Being removed
@@ -160,7 +167,7 @@ extension Group {
     /// When a learner without leader contact asks whether it is still a member. A voter finds out by asking for votes.
     var membershipCheckDueAt: Instant {
         guard leads == nil, !isVoter, chosen.isMember(identity.memberID) else { return .distantFuture }
-        return election.contactAt + settings.peerTimeout
+        return election.lastContactAt + settings.peerTimeout
     }
 
     mutating func tickMembershipCheck(_ now: Instant, _ output: inout Output) {
@@ -171,8 +178,8 @@ extension Group {
     }
 
     /// Whether this replica knows that the group has removed it, and no longer needs its files.
-    package var isDispensable: Bool {
-        guard olderCopyReporter == nil else { return false }
+    package var isRemovedFromGroup: Bool {
+        guard rollbackReporter == nil else { return false }
         return isBootstrapped ? !chosen.isMember(identity.memberID) && chosen.newest?.member(identity.node) == nil : bootstrap.isExcluded
     }
 }

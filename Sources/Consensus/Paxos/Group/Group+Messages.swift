@@ -17,42 +17,42 @@ extension Group {
     }
 
     /// Whether to handle an envelope: it must be addressed to this incarnation and boot, and come from a sender whose messages count.
-    mutating func admits(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
+    mutating func validateEnvelope(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         let sender = envelope.from
         guard envelope.to.node == identity.node, sender.node != identity.node, sender.incarnation != .unknown,
-            !revealsRollback(envelope, now, &output)
+            !detectRollback(envelope, now, &output)
         else { return false }
         let newest = peers.newerConfiguration ?? chosen.newest
         let isKnown = chosen.isMember(sender.memberID) || peers.newerConfiguration?.names(sender.memberID) ?? false
         // Accept messages of a replaced member, whose votes unchosen slots may still need. Replies stay addressed to its successor.
         let hasOtherIncarnation = newest?.member(sender.node).map { $0.incarnation != sender.incarnation } ?? false
         if case .introduction(let message) = envelope.message {
-            guard hasOtherIncarnation || isBootstrapped && !isKnown else { return admits(message, in: envelope, now, &output) }
+            guard hasOtherIncarnation || isBootstrapped && !isKnown else { return validateEnvelope(message, in: envelope, now, &output) }
             // A replica that still considers itself a member is not a newcomer.
             if message.stage == .bootstrapping || message.stage == .notMember {
-                peers.note(newcomer: sender, supporting: message.supportedLevel)
+                peers.record(newcomer: sender, supporting: message.supportedLevel)
             }
             return true
         }
         let isForMe =
             (envelope.to.incarnation == .unknown || envelope.to.incarnation == identity.incarnation)
-            && (envelope.to.boot == .unknown && !identity.boot.hasNumber || envelope.to.boot == identity.boot)
-        guard isBootstrapped, isForMe, isKnown, hasOtherIncarnation || peers.admit(sender) else {
+            && (envelope.to.boot == .unknown && !identity.boot.hasRandomPart || envelope.to.boot == identity.boot)
+        guard isBootstrapped, isForMe, isKnown, hasOtherIncarnation || peers.acceptSenderBoot(sender) else {
             // The introduction lets the sender address its next messages correctly, and reveals if either replica is no longer a member. An
             // introduction never gets this correction, so two replicas can't correct each other for ever.
-            let mayJoin = bootstrap.recordAdmission(envelope) && catchUp.snapshot == nil
+            let mayJoin = bootstrap.recordJoinPoint(envelope) && catchUp.snapshot == nil
             introduce(
                 to: sender.node, wantsAnswer: mayJoin || isBootstrapped && !isKnown && envelope.configuration > newest?.number ?? 0, &output
             )
             return false
         }
-        return hasFinishedHandshake(with: sender.node, now, &output)
+        return ensureHandshake(with: sender.node, now, &output)
     }
 
     // MARK: This replica's own start
 
     /// Returns true, and stops voting for good, if the sender remembers more of this replica than the ledger holds (a rollback).
-    private mutating func revealsRollback(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
+    private mutating func detectRollback(_ envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         guard envelope.to.incarnation == identity.incarnation,
             let evidence = handshake.rollbackEvidence(in: envelope, promised: promised, chosenUpTo: chosenUpTo, log: log)
         else { return false }
@@ -65,20 +65,20 @@ extension Group {
     }
 
     /// Returns whether the sender has answered the handshake, and all other peers have too or timed out. Asks a silent sender again.
-    private mutating func hasFinishedHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
+    private mutating func ensureHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard handshake.isRequired else { return true }
         guard peers[sender]?.hasAnswered == false else { return handshake.hasFinished(with: peers, at: now) }
         introduce(to: sender, wantsAnswer: true, &output)
         return false
     }
 
-    var handshakeDueAt: Instant { handshake.isRequired && !peers.haveAllAnswered ? nextIntroduction : .distantFuture }
+    var handshakeDueAt: Instant { handshake.isRequired && !peers.haveAllAnswered ? nextIntroductionAt : .distantFuture }
 
     /// A bootstrapped replica introduces itself until every peer has answered.
     mutating func tickHandshake(_ now: Instant, _ output: inout Output) {
         guard now >= handshakeDueAt else { return }
         peers.removeAll(except: otherMemberIDs.map(\.node))
-        nextIntroduction = now + handshake.retryInterval(at: now, settings)
+        nextIntroductionAt = now + handshake.retryInterval(at: now, settings)
         for peer in peers.all where !peer.hasAnswered { introduce(to: peer.node, wantsAnswer: true, &output) }
     }
 
@@ -86,7 +86,7 @@ extension Group {
 
     /// Handles the handshake part of a member's introduction. Returns false if it comes from an earlier boot than the remembered one, or
     /// from an older copy of the directory.
-    private mutating func admits(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
+    private mutating func validateEnvelope(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         let sender = envelope.from
         // A replica that is not a member yet does not know who the members are.
         if !isBootstrapped { peers.include([sender.node]) }
@@ -96,7 +96,7 @@ extension Group {
         } else if handshake.isRequired, !message.wantsAnswer, known.pendingBoot == .unknown {
             introduce(to: sender.node, wantsAnswer: false, &output)
         }
-        guard sender.boot.hasNumber || known.boot.hasNumber else { return peers.admit(sender) }
+        guard sender.boot.hasRandomPart || known.boot.hasRandomPart else { return peers.acceptSenderBoot(sender) }
         let isFirst = known.incarnation != sender.incarnation || known.boot == .unknown
         if !isFirst, sender.boot == known.boot { return true }
         // Require a higher count of starts, since equal counts mean two copies of one directory. A boot without a random number comes from
@@ -106,15 +106,15 @@ extension Group {
             return false
         }
         // Store the new boot only after an answer, which proves that the peer's ledger holds the boot that is remembered here.
-        if isFirst || !message.wantsAnswer, let memory = peers.beginStoring(sender) {
+        if isFirst || !message.wantsAnswer, let memory = peers.beginStoringBoot(sender) {
             write(peers: [memory], now, &output)
-            durability.hold(.storePeerBoot(sender))
+            durability.holdUntilSynced(.storePeerBoot(sender))
         }
         return true
     }
 
-    mutating func startIsDurable(_ replica: ReplicaIdentity, _ now: Instant, _ output: inout Output) {
-        guard peers.finishStoring(replica) else { return }
+    mutating func handleDurablePeerBoot(_ replica: ReplicaIdentity, _ now: Instant, _ output: inout Output) {
+        guard peers.finishStoringBoot(replica) else { return }
         if replica.node == preferredLeader { backoff.forgetHandovers() }
         introduce(to: replica.node, wantsAnswer: false, &output)
         scheduleEarlyHeartbeat(now)

@@ -1,13 +1,13 @@
 /// A replica's role in a quiescent group.
 enum Quiescence: Hashable, Sendable {
     case leads(since: Instant)
-    case follows(NodeID, GroupTicket)
+    case follows(NodeID, HeartbeatGroupID)
 }
 
 /// Quiescence: an idle group stops its own heartbeats, and `NodeLeases` renews its lease (docs/internals/quiescence.md).
 extension Group {
     /// Ends quiescence, so that the usual deadlines apply again.
-    mutating func wake() {
+    mutating func endQuiescence() {
         quiescence = nil
         leadership?.withdrawQuiescenceOffer()
     }
@@ -16,24 +16,24 @@ extension Group {
     var quiescenceEndsAt: Instant? {
         guard let quiescence else { return nil }
         guard case .leads(let since) = quiescence else { return .distantFuture }
-        let end = since + settings.quiescenceMax - settings.quiescenceMax / 64 * Int64(identity.incarnation.rawValue % 32)
+        let end = since + settings.quiescenceDurationMax - settings.quiescenceDurationMax / 64 * Int64(identity.incarnation.rawValue % 32)
         return backoff.nextHandoverAt > since ? min(end, backoff.nextHandoverAt) : end
     }
 
     /// Offers quiescence if the group is idle, and returns its ID for the node's shared heartbeats. Otherwise wakes it and returns nil.
-    mutating func offerQuiescence(_ now: Instant) -> GroupTicket? {
-        guard let ticket, isIdleForQuiescence(now) else {
-            wake()
+    mutating func offerQuiescence(_ now: Instant) -> HeartbeatGroupID? {
+        guard let heartbeatID, isIdleForQuiescence(now) else {
+            endQuiescence()
             return nil
         }
         leadership?.offerQuiescence(at: now)
         quiesceIfAgreed(now)
-        return ticket
+        return heartbeatID
     }
 
-    mutating func noteQuiescence(in message: HeartbeatReply, at index: Int, _ now: Instant) {
+    mutating func recordQuiescenceReply(in message: HeartbeatReply, at index: Int, _ now: Instant) {
         guard let since = leadership?.offersQuiescenceSince else { return }
-        guard isIdleForQuiescence(now) else { return wake() }
+        guard isIdleForQuiescence(now) else { return endQuiescence() }
         // Ignore replies to an earlier offer, since more slots may have been chosen since.
         if message.sentAt >= since { leadership?.followers[index].isQuiescent = message.isQuiescent && message.appliedUpTo == chosen.upTo }
         quiesceIfAgreed(now)
@@ -47,18 +47,18 @@ extension Group {
     /// Whether ticks would do nothing but send heartbeats.
     private func isIdleForQuiescence(_ now: Instant) -> Bool {
         guard let leadership, leadership.isStable, appliedUpTo == leadership.last, durability.unsyncedSince == nil, hasFreeSpace,
-            leadership.hasSentNoEntries(for: settings.quiescentAfter, at: now), isLeaseRecent(now), !isConfigurationPending,
-            now >= memberRequest?.expiresAt ?? now, nextLevel(now) == nil
+            leadership.hasSentNoEntries(for: settings.quiescenceThreshold, at: now), isLeaseRecent(now), !isConfigurationPending,
+            now >= memberRequest?.expiresAt ?? now, nextFeatureLevel(now) == nil
         else { return false }
         return leadership.followers.allSatisfy { follower in
             let isCurrent = follower.acknowledged == leadership.last && follower.appliedUpTo == leadership.last
             let isPreferred = follower.node == preferredLeader && !hasSlowerDisk(follower) && now >= backoff.nextHandoverAt
-            let isFaster = hasFasterDisk(follower) || relievesStarvation(follower, now)
-            let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || isFaster)
+            let isFaster = hasFasterDisk(follower) || wouldRelieveStarvation(follower, now)
+            let mayTakeOver = canLead(follower) && (isPreferred || follower.betterConnectedSince != nil || isFaster)
             guard isVoter(follower) else { return false }
-            if isSilent(follower, now) { return !follower.holder.holdsLease }
+            if isSilent(follower, now) { return !follower.readLeaseState.holdsLease }
             // Stay awake until read leases are as they should be, since shared heartbeats only renew them, and can't grant or end one.
-            return isCurrent && !mayTakeOver && follower.holder.holdsLease == shouldHoldLease(follower)
+            return isCurrent && !mayTakeOver && follower.readLeaseState.holdsLease == shouldHoldLease(follower)
         }
     }
 
@@ -71,7 +71,7 @@ extension Group {
 
 extension Input {
     /// Whether this input wakes a quiescent group. All do, except those through which a group becomes quiescent.
-    var wakes: Bool {
+    var endsQuiescence: Bool {
         switch self {
         case .ticked: false
         case .received(let envelope):

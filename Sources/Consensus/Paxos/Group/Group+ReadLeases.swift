@@ -1,7 +1,7 @@
 /// Lets followers answer linearizable reads (docs/internals/distance.md, "Read leases").
 extension Group {
     /// The followers that hold read leases, ascending. Every write waits for their acknowledgements.
-    package var holders: [NodeID] { leadership?.holders ?? [] }
+    package var leaseHolders: [NodeID] { leadership?.leaseHolders ?? [] }
 
     mutating func setReadMode(_ reads: ReadMode) {
         if reads == .quorum { acceptor.lease = nil }
@@ -12,21 +12,21 @@ extension Group {
 
     /// Whether the follower should have a read lease once it keeps up. It needs streams, or it could not receive large entries.
     func shouldHoldLease(_ follower: Follower) -> Bool {
-        settings.reads == .everywhere && canLead(follower) && streams.contains(follower.node) && !hasSlowerDisk(follower)
+        settings.reads == .everywhere && canLead(follower) && connectedPeers.contains(follower.node) && !hasSlowerDisk(follower)
     }
 
     mutating func renewReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
         guard settings.reads == .everywhere, let follower = leadership?.followers[index], let last = leadership?.last,
             shouldHoldLease(follower), follower.isCurrent, mayMarkOrGrantReads
         else { return }
-        switch leadership?.followers[index].holder.review(
+        switch leadership?.followers[index].readLeaseState.decideOnLease(
             acknowledged: follower.acknowledged, last: last, sentAt: reply.sentAt, settings, at: now)
         {
         case .grant?: grantReadLease(at: index, answering: reply, now, &output)
-        case .needsTrial? where proposalCapacity > 0 && !refusesWrites:
+        case .needsTrialEntry? where proposalCapacity > 0 && !refusesWrites:
             propose([.noOperation], now, &output)
-            leadership?.followers[index].holder.expect(last.next, acknowledged: follower.acknowledged, at: now)
-        case .needsTrial?, .refuse?, nil: break
+            leadership?.followers[index].readLeaseState.startTimingAcknowledgement(last.next, acknowledged: follower.acknowledged, at: now)
+        case .needsTrialEntry?, .refuse?, nil: break
         }
     }
 
@@ -35,16 +35,16 @@ extension Group {
         let node = followers[index].node
         let ends = followers.filter { $0.node != node && isVoter($0) }.compactMap(\.grantEnd)
         guard let span = settings.readLease(from: now, otherGrants: ends, grantsNeeded: otherVotesNeeded) else { return }
-        noteReadLease(at: index, until: now + settings.grantSpan(for: span))
-        guard let slot = leadership?.followers[index].holder.admittedAfter else { return }
-        send(.readGrant(ReadGrant(ballot: reply.ballot, probe: reply.probe, lease: span, needs: slot)), to: node, &output)
+        recordReadLease(at: index, until: now + settings.grantDuration(for: span))
+        guard let slot = leadership?.followers[index].readLeaseState.requiredSlotForLease else { return }
+        send(.readGrant(ReadGrant(ballot: reply.ballot, probe: reply.probe, lease: span, requiredSlot: slot)), to: node, &output)
     }
 
     /// Records a granted read lease. Until `end`, this leader waits for the follower, and promises no other ballot.
-    mutating func noteReadLease(at index: Int, until end: Instant) {
+    mutating func recordReadLease(at index: Int, until end: Instant) {
         guard let ballot = leads else { return }
         let horizon: Slot = horizon
-        leadership?.followers[index].holder.grant(until: end, horizon: horizon)
+        leadership?.followers[index].readLeaseState.grant(until: end, horizon: horizon)
         grant.extend(for: ballot, until: end)
     }
 
@@ -52,8 +52,8 @@ extension Group {
     mutating func expireReadLeases(_ now: Instant, _ output: inout Output) {
         guard now >= leadership?.firstReadLeaseEnd ?? .distantFuture, let followers = leadership?.followers else { return }
         let acknowledged = acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next))
-        for (index, follower) in followers.enumerated() where now >= follower.holder.endsAt ?? .distantFuture {
-            leadership?.followers[index].holder.excuse(hasHeldUpWrites: follower.acknowledged < acknowledged, at: now)
+        for (index, follower) in followers.enumerated() where now >= follower.readLeaseState.endsAt ?? .distantFuture {
+            leadership?.followers[index].readLeaseState.endExpiredLease(hasHeldUpWrites: follower.acknowledged < acknowledged, at: now)
         }
         advanceChosen(now, &output)
     }
@@ -62,16 +62,16 @@ extension Group {
 
     mutating func handle(_ message: ReadGrant, in envelope: Envelope, _ now: Instant) {
         guard message.ballot == promised, message.ballot == acceptor.ballot, message.ballot.node == envelope.from.node else { return }
-        guard settings.leasedReads, message.probe <= now, message.probe >= freshness.notBefore ?? message.probe else { return }
+        guard settings.usesLeases, message.probe <= now, message.probe >= freshness.notBefore ?? message.probe else { return }
         guard envelope.configuration == configuration?.number, !isChangeInFlight else { return }
-        guard acceptor.upTo >= message.needs, chosenUpTo.next >= acceptor.first else { return }
+        guard acceptor.upTo >= message.requiredSlot, chosenUpTo.next >= acceptor.first else { return }
         let end = message.probe + message.lease
-        acceptor.lease = HeldLease(since: acceptor.lease?.since ?? message.probe, endsAt: max(acceptor.lease?.endsAt ?? end, end))
+        acceptor.lease = HeldReadLease(since: acceptor.lease?.since ?? message.probe, endsAt: max(acceptor.lease?.endsAt ?? end, end))
     }
 
     /// When this follower's read lease ends. Nil if it has none, or no table to read.
     var readLeaseEnd: Instant? {
-        guard let lease = acceptor.lease, isBootstrapped, catchUp.snapshot == nil, table.isRolledForward else { return nil }
+        guard let lease = acceptor.lease, isBootstrapped, catchUp.snapshot == nil, table.hasReplayedLog else { return nil }
         return lease.endsAt
     }
 

@@ -4,7 +4,7 @@ import DecreeInvariants
 /// replica votes as usual, applies nothing, and does not become a candidate.
 extension Group {
     /// The snapshot that this replica waits for, as it would request it now.
-    package var awaitsSnapshot: SnapshotNeed? {
+    package var snapshotNeeded: SnapshotNeed? {
         guard let awaited = catchUp.snapshot, let peer = awaited.peer ?? snapshotSource else { return nil }
         return SnapshotNeed(peer: peer, atLeast: awaited.atLeast, replayThrough: log.start.previous)
     }
@@ -22,33 +22,33 @@ extension Group {
     ///
     /// The snapshot must include the configuration that added this replica, so wait until a leader or candidate reports such a slot.
     mutating func join(_ members: [Configuration.Member], in envelope: Envelope, _ now: Instant) {
-        guard catchUp.snapshot == nil, !durability.isStagePending, let admission = bootstrap.admission,
-            admission.configuration >= envelope.configuration
+        guard catchUp.snapshot == nil, !durability.isStagePending, let joinPoint = bootstrap.joinPoint,
+            joinPoint.configuration >= envelope.configuration
         else { return }
         let follower = members.first {
-            $0.isVoter && !$0.isWitness && $0.node != admission.sender && peers[$0.node]?.incarnation == $0.incarnation
+            $0.isVoter && !$0.isWitness && $0.node != joinPoint.sender && peers[$0.node]?.incarnation == $0.incarnation
         }
-        let source = isWitness ? admission.sender : follower?.node ?? envelope.from.node
-        catchUp.awaitSnapshot(atLeast: max(admission.slot, appliedUpTo.next), from: source, at: now)
-        nextIntroduction = now
+        let source = isWitness ? joinPoint.sender : follower?.node ?? envelope.from.node
+        catchUp.awaitSnapshot(atLeast: max(joinPoint.slot, appliedUpTo.next), from: source, at: now)
+        nextIntroductionAt = now
     }
 
     /// Asks the driver for the needed snapshot, only once. The driver then tries one peer after the other.
     mutating func requestSnapshot(_ now: Instant, _ output: inout Output) {
         guard let awaited = catchUp.snapshot, !awaited.isRequested,
-            awaited.peer != nil || liveFollower != nil || now >= catchUp.snapshotDeadline(settings), let need = awaitsSnapshot
+            awaited.peer != nil || liveFollower != nil || now >= catchUp.snapshotDeadline(settings), let need = snapshotNeeded
         else { return }
         catchUp.snapshotRequested(from: need.peer)
         output.snapshotWanted = need
-        output.notices.append(.awaitsSnapshot(atLeast: need.atLeast))
+        output.notices.append(.snapshotNeeded(atLeast: need.atLeast))
     }
 
     /// Handles the case that no peer has a snapshot. The only replica that was ahead may be down, and all others may wait like this one. An
     /// election recovers the slots from what a quorum has accepted. So a voter whose table can continue from the log stops waiting, as it
     /// would after a restart.
     mutating func continueWithoutSnapshot(_ now: Instant) {
-        guard isVoter, !isWitness, now >= election.expiresAt(settings) else { return }
-        if handedUpTo >= log.start.previous { catchUp.stopAwaitingSnapshot() }
+        guard isVoter, !isWitness, now >= election.leaderTimeoutAt(settings) else { return }
+        if queuedForApplyUpTo >= log.start.previous { catchUp.stopAwaitingSnapshot() }
     }
 
     private var liveFollower: NodeID? {
@@ -61,12 +61,12 @@ extension Group {
 
     /// The peer to ask for a snapshot. A follower is preferred, since the leader has other work.
     private var snapshotSource: NodeID? {
-        let nodes = isBootstrapped ? otherMemberIDs.map(\.node) : bootstrap.firstPeers
+        let nodes = isBootstrapped ? otherMemberIDs.map(\.node) : bootstrap.otherFirstMembers
         return liveFollower ?? nodes.first { $0 != election.leader } ?? nodes.first
     }
 
     /// Adopts an installed snapshot. The ledger has already recorded it in a transaction of its own, so there is nothing to write.
-    mutating func installed(_ snapshot: InstalledSnapshot, _ now: Instant, _ output: inout Output) {
+    mutating func adoptSnapshot(_ snapshot: InstalledSnapshot, _ now: Instant, _ output: inout Output) {
         let end = snapshot.appliedUpTo
         guard end > appliedUpTo || catchUp.snapshot != nil && end == appliedUpTo else { return }
         invariant(leadership == nil, "a replica that awaits a snapshot does not lead")
@@ -85,7 +85,7 @@ extension Group {
         log.drop(before: end.next)
         finishJoining(as: snapshot.membership, now, &output)
         acceptChosenSlots(now, &output)
-        if let leader = election.leader { fetchMissing(announced: acceptor.announced, from: leader, now, &output) }
+        if let leader = election.leader { fetchMissingSlots(announcedChosenUpTo: acceptor.announcedChosenUpTo, from: leader, now, &output) }
     }
 
     /// Makes a learner a member after its first snapshot. A voter that lost its state must not rejoin, so it stays a non-member.

@@ -6,7 +6,7 @@ extension Group {
     package var isBootstrapped: Bool { stage == .bootstrapped }
     package var promised: Ballot { acceptor.promised }
     package var chosenUpTo: Slot { chosen.upTo }
-    package var handedUpTo: Slot { table.handedUpTo }
+    package var queuedForApplyUpTo: Slot { table.queuedForApplyUpTo }
     package var appliedUpTo: Slot { table.appliedUpTo }
     /// Since when the table has had entries to apply without making progress. Nil if it has none.
     package var tableBusySince: Instant? { table.busySince }
@@ -20,17 +20,17 @@ extension Group {
     /// The leader as far as this replica knows.
     package var leader: NodeID? { leads != nil ? identity.node : election.leader }
     /// Whether this leader has proposed something that is not known to be chosen.
-    package var hasOpenProposals: Bool { leadership.map { chosenUpTo < $0.last } ?? false }
+    package var hasUnchosenProposals: Bool { leadership.map { chosenUpTo < $0.last } ?? false }
     /// Whether a chosen configuration does not govern all open slots yet.
     package var isConfigurationPending: Bool { chosen.activeConfigurations.count > 1 }
     /// The nodes that a bootstrap waits for.
-    package var awaitedMembers: [NodeID] { stage.isBeforeBootstrap ? bootstrap.missing : [] }
+    package var awaitedMembers: [NodeID] { stage.isBeforeBootstrap ? bootstrap.missingNodes : [] }
     /// Why the bootstrap can't finish by itself. Nil if it still may.
     package var bootstrapBlocker: BootstrapBlocker? { bootstrap.blocker }
     /// The follower for which this leader slows writes down.
-    package var slowsWritesFor: NodeID? { leadership?.pacedFor }
+    package var followerCausingThrottle: NodeID? { leadership?.followerCausingThrottle }
     /// The factor by which this replica has lengthened its timeouts, not counting its node's back-off.
-    package func ownBackoff(at now: Instant) -> Int64 { backoff.timeoutFactor(at: now) }
+    package func ownBackoffFactor(at now: Instant) -> Int64 { backoff.timeoutFactor(at: now) }
 
     /// How much longer this leader postpones a handover to the preferred leader. Nil unless it has backed off.
     package func handoverDelay(at now: Instant) -> TimeSpan? {
@@ -39,7 +39,7 @@ extension Group {
     }
 
     /// The peer that detected that this replica's directory was rolled back to an older copy, if any.
-    package var olderCopyReporter: NodeID? { bootstrap.membership.reporter }
+    package var rollbackReporter: NodeID? { bootstrap.membership.reporter }
 
     /// Whether the newest configuration governs all slots after this one. False before the bootstrap.
     package func isConfigurationInForce(after slot: Slot) -> Bool { chosen.isNewestInForce(at: slot.next) }
@@ -55,19 +55,19 @@ extension Group {
         // A former member reports no leader. It would redirect clients to a former leader, which might redirect them back.
         return GroupStatus(
             leads: leads, leader: isMember ? leader : nil, isCandidate: candidacy != nil, isQuiescent: quiescence != nil, stage: stage,
-            isMember: isMember, isRolledForward: table.isRolledForward, isReadable: isReadable, refusesWrites: refusesWrites,
+            isMember: isMember, hasReplayedLog: table.hasReplayedLog, isReadable: isReadable, refusesWrites: refusesWrites,
             level: isMember ? level : max(level, bootstrap.lowestMemberLevel), firstLevel: chosen.firstLevel,
-            chosenUpTo: chosenUpTo, horizon: horizon, readsUnder: readsUnder, isTableAwaited: isTableAwaited,
-            hasOpenProposals: hasOpenProposals,
-            awaitsOwnWrite: ownVoteCompletesQuorum || leadership?.owesMarks == true, hasApplyBacklog: hasApplyBacklog,
-            owesChosenIndex: durability.chosenLagsSince != nil,
+            chosenUpTo: chosenUpTo, horizon: horizon, readBallot: readBallot, mayClientsAwaitApply: mayClientsAwaitApply,
+            hasUnchosenProposals: hasUnchosenProposals,
+            awaitsOwnWrite: ownVoteCompletesQuorum || leadership?.hasUnsentMarks == true, hasApplyBacklog: hasApplyBacklog,
+            hasUnsavedChosenIndex: durability.chosenIndexUnsavedSince != nil,
             proposalCapacity: proposalCapacity,
             proposalByteCapacity: proposalByteCapacity, deadline: deadline)
     }
 
-    private var readsUnder: Ballot? { isReadable || readLeaseEnd != nil ? promised : nil }
+    private var readBallot: Ballot? { isReadable || readLeaseEnd != nil ? promised : nil }
 
-    private var isTableAwaited: Bool { leads != nil || acceptor.lease != nil || acceptor.markedUpTo > appliedUpTo }
+    private var mayClientsAwaitApply: Bool { leads != nil || acceptor.lease != nil || acceptor.markedUpTo > appliedUpTo }
 
     /// Whether the leader's own vote would complete a quorum for a slot that is not known to be chosen.
     private var ownVoteCompletesQuorum: Bool {
@@ -85,10 +85,11 @@ extension Group {
 
     package var load: GroupLoad {
         GroupLoad(
-            unapplied: unappliedCount, open: chosenUpTo.distance(to: lastSlot), retained: max(0, log.start.distance(to: appliedUpTo.next)),
-            logBytes: log.byteCount, unchosen: leadership.map { chosenUpTo.distance(to: $0.last) } ?? 0,
-            earlyRuns: acceptor.early.count, earlyBytes: acceptor.earlyBytes,
-            flightBytes: leadership?.followers.map(\.window.flightBytes).max() ?? 0, pendingClaims: durability.pendingCount)
+            unappliedSlotCount: unappliedCount, open: chosenUpTo.distance(to: lastSlot),
+            retainedEntryCount: max(0, log.start.distance(to: appliedUpTo.next)),
+            logBytes: log.byteCount, unchosenSlotCount: leadership.map { chosenUpTo.distance(to: $0.last) } ?? 0,
+            outOfOrderAcceptCount: acceptor.outOfOrderAccepts.count, outOfOrderBytes: acceptor.outOfOrderBytes,
+            bytesInFlight: leadership?.followers.map(\.window.bytesInFlight).max() ?? 0, pendingClaims: durability.pendingCount)
     }
 
     /// The followers' progress, as the leader knows it. Empty if this replica does not lead.
@@ -113,13 +114,13 @@ extension Group {
 
     /// The send time of the newest heartbeat that a quorum has answered, so this replica still led then. Nil if it does not lead, or no
     /// quorum has answered yet.
-    package var confirmedAt: Instant? { reachedByQuorum { $0.echoed } }
+    package var quorumConfirmedAt: Instant? { latestTimeReachedByQuorum { $0.echoedSendTime } }
 
     /// When the leader's lease ends. Nil if this replica has none.
-    var leaseEnd: Instant? { settings.leasedReads ? reachedByQuorum { $0.grantEnd } : nil }
+    var leaseEnd: Instant? { settings.usesLeases ? latestTimeReachedByQuorum { $0.grantEnd } : nil }
 
     /// The latest time that `moment` returns or exceeds for enough followers to form a quorum with this leader.
-    @inline(__always) private func reachedByQuorum(_ moment: @escaping (Follower) -> Instant?) -> Instant? {
+    @inline(__always) private func latestTimeReachedByQuorum(_ moment: @escaping (Follower) -> Instant?) -> Instant? {
         guard let leadership else { return nil }
         var confirmed = Instant.distantFuture
         for open in chosen.activeConfigurations {

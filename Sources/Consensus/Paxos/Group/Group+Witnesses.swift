@@ -6,16 +6,16 @@ extension Group {
     // MARK: Log retention
 
     /// The last slot that this replica has durably, and so will never fetch again. Nil in a group without witnesses.
-    var storedUpTo: Slot? { hasWitnesses ? min(durability.chosenSynced, appliedUpTo) : nil }
+    var storedUpTo: Slot? { hasWitnesses ? min(durability.syncedChosenIndex, appliedUpTo) : nil }
 
     /// The last slot that all full replicas have durably. Every member keeps the later ones in its log, since a witness can't send a
     /// snapshot instead. Nil in a group without witnesses.
-    package var storedByAll: Slot? { hasWitnesses ? storedSlots.min() : nil }
+    package var storedByAllUpTo: Slot? { hasWitnesses ? knownStoredIndexes.min() : nil }
 
     /// The known values of `storedUpTo`. A leader knows one for each full replica, and a follower only the lowest. A replica that has not
     /// replied counts as `Slot.none`.
-    private var storedSlots: [Slot] {
-        guard let leadership else { return [announcedStored] }
+    private var knownStoredIndexes: [Slot] {
+        guard let leadership else { return [announcedStoredUpTo] }
         let others = leadership.followers.filter { !$0.memberID.incarnation.isWitness && chosen.isMember($0.memberID) }
         return others.map(\.storedUpTo) + [storedUpTo ?? .none]
     }
@@ -33,7 +33,7 @@ extension Group {
         guard isBootstrapped, let member = chosen.newest?.member(node), member.isWitness,
             let admission = chosen.configurations.first(where: { $0.configuration.members.contains(member) })
         else { return nil }
-        let stored = storedSlots.filter { !isLogFull || $0 >= atLeast }.min() ?? chosenUpTo
+        let stored = knownStoredIndexes.filter { !isLogFull || $0 >= atLeast }.min() ?? chosenUpTo
         let slot = max(atLeast, admission.slot, min(stored, chosenUpTo))
         guard slot <= chosenUpTo else { return nil }
         let known = chosen.configurations.filter { $0.slot <= slot }
@@ -45,16 +45,17 @@ extension Group {
     // MARK: Without a leader
 
     /// When a witness announces its chosen index, unless a leader contacts it first.
-    var announcementDueAt: Instant {
+    var witnessAnnouncementDueAt: Instant {
         guard isWitness, quiescence == nil, isVoter else { return .distantFuture }
-        return max(max(election.contactAt, announcedAt) + settings.electionTimeout, grant.endsAt) + settings.electionJitter
+        return max(max(election.lastContactAt, lastWitnessAnnouncementAt) + settings.electionTimeout, grant.endsAt)
+            + settings.electionJitter
     }
 
     /// Announces this witness's chosen index, since it may be the only live replica that knows the newest members. It sends a pre-vote
     /// without a ballot. Like any pre-vote, that also wakes a quiescent leader, and reveals whether the sender is still a member.
-    mutating func tickAnnouncement(_ now: Instant, _ output: inout Output) {
-        guard now >= announcementDueAt else { return }
-        announcedAt = now
+    mutating func tickWitnessAnnouncement(_ now: Instant, _ output: inout Output) {
+        guard now >= witnessAnnouncementDueAt else { return }
+        lastWitnessAnnouncementAt = now
         election.forgetLeader()
         for memberID in otherMemberIDs { send(.preVote(PreVote(ballot: .zero, chosenUpTo: chosenUpTo)), to: memberID.node, &output) }
     }

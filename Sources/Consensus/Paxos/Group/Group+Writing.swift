@@ -8,7 +8,7 @@ extension Group {
         promise: Ballot? = nil, entries: [SlottedEntry] = [], membership: Membership? = nil, configurations: [ChosenConfiguration] = [],
         settings: [ChosenSettings] = [], peers: [PeerMemory] = [], isAcceptance: Bool = false, _ now: Instant, _ output: inout Output
     ) {
-        let written = durability.chosenWritten
+        let written = durability.writtenChosenIndex
         let index = written < chosenUpTo && !(isAcceptance && chosenIndexMayLag(now)) ? chosenUpTo : nil
         var configurations = configurations
         if index != nil { configurations.append(contentsOf: chosen.configurations(above: written)) }
@@ -24,28 +24,29 @@ extension Group {
     /// stored index lags, more slots have to be chosen again after a restart, but nothing that was acknowledged is lost. An acknowledgement
     /// depends on the index only for chosen slots that were not accepted at its ballot, and the index never lags behind those.
     private func chosenIndexMayLag(_ now: Instant) -> Bool {
-        let written = durability.chosenWritten
+        let written = durability.writtenChosenIndex
         // The lag stays far below α. Otherwise the slots that a restart finds might not fit into one ballot's window.
-        let lagMax = min(settings.chosenLagSlotsMax, settings.alpha / 8)
-        guard written.distance(to: chosenUpTo) < lagMax, let since = durability.chosenLagsSince else { return false }
-        return now < since + settings.chosenLagMax && log[written.next]?.ballot == acceptor.ballot
+        let lagMax = min(settings.chosenIndexLagSlotsMax, settings.alpha / 8)
+        guard written.distance(to: chosenUpTo) < lagMax, let since = durability.chosenIndexUnsavedSince else { return false }
+        return now < since + settings.chosenIndexLagTimeMax && log[written.next]?.ballot == acceptor.ballot
             && chosen.configurations(above: written).isEmpty && !chosen.settings.contains { $0.slot > written }
     }
 
-    var chosenIndexDueAt: Instant {
-        durability.chosenLagsSince.map { $0 + settings.chosenPersistDelay * durability.chosenDelayFactor } ?? .distantFuture
+    var chosenIndexWriteDueAt: Instant {
+        durability.chosenIndexUnsavedSince.map { $0 + settings.chosenIndexWriteDelay * durability.chosenIndexDelayFactor } ?? .distantFuture
     }
 
     /// Lengthens the delay before the chosen index gets a write of its own, if `count` ledgers would each need such a sync. The delay stays
     /// short during a change of members, which is complete only once the index is stored.
-    package mutating func stretchChosenDelay(waitingLedgers count: Int) {
-        durability.chosenDelayFactor = isConfigurationInForce(after: durability.chosenWritten) ? Int64(min(max(count - 1, 1), 20)) : 1
+    package mutating func scaleChosenIndexWriteDelay(waitingLedgers count: Int) {
+        durability.chosenIndexDelayFactor =
+            isConfigurationInForce(after: durability.writtenChosenIndex) ? Int64(min(max(count - 1, 1), 20)) : 1
     }
 
     /// Writes the chosen index if no other write has included it for a while, so that a restart has less to fetch.
     mutating func tickChosenIndex(_ now: Instant, _ output: inout Output) {
-        guard now >= chosenIndexDueAt else { return }
-        if durability.unsyncedSince == nil { write(now, &output) } else { durability.postponeChosenIndex(at: now) }
+        guard now >= chosenIndexWriteDueAt else { return }
+        if durability.unsyncedSince == nil { write(now, &output) } else { durability.postponeChosenIndexWrite(at: now) }
     }
 
     mutating func handleSyncReceipt(_ receipt: SyncReceipt, _ now: Instant, _ output: inout Output) {
@@ -55,15 +56,15 @@ extension Group {
         for durable in durability.release(receipt, at: now) {
             durability.advance(by: durable, acceptingAt: acceptor.ballot)
             switch durable.claim {
-            case .prepare(let ballot): ballotIsDurable(ballot, durable, now, &output)
+            case .prepare(let ballot): handleDurableBallot(ballot, durable, now, &output)
             case .promise(let ballot, let candidate, let from): sendPromise(ballot, to: candidate, from: from, backedBy: durable, &output)
             case .accept: accepted = durable
-            case .enter(let stage): stageIsDurable(stage, now, &output)
-            case .storePeerBoot(let replica): startIsDurable(replica, now, &output)
+            case .enter(let stage): handleDurableStage(stage, now, &output)
+            case .storePeerBoot(let replica): handleDurablePeerBoot(replica, now, &output)
             case .storeFetchedEntries, .storeChosenRows: break
             }
         }
-        if let accepted { acceptanceIsDurable(accepted, now, &output) }
+        if let accepted { handleDurableAcceptance(accepted, now, &output) }
     }
 
     /// Renumbers the writes so that the last synced one is 0, and returns the offset that was subtracted. Replicas that differ only in
@@ -86,15 +87,15 @@ extension Group {
     var appliableUpTo: Slot { max(min(chosenUpTo, durability.syncedUpTo), appliedUpTo) }
 
     /// Whether more entries could be applied, but the table's queue is full.
-    package var hasApplyBacklog: Bool { catchUp.snapshot == nil && handedUpTo < appliableUpTo }
+    package var hasApplyBacklog: Bool { catchUp.snapshot == nil && queuedForApplyUpTo < appliableUpTo }
 
     mutating func giveToTable(_ now: Instant, _ output: inout Output) {
         guard catchUp.snapshot == nil else { return }
-        table.giveToTable(upTo: min(appliableUpTo, appliedUpTo.advanced(by: settings.applyingEntriesMax)), from: log, at: now, &output)
+        table.giveToTable(upTo: min(appliableUpTo, appliedUpTo.advanced(by: settings.applyQueueEntriesMax)), from: log, at: now, &output)
     }
 
     mutating func recordApplied(upTo slot: Slot, _ now: Instant, _ output: inout Output) {
-        invariant(slot <= handedUpTo, "what is applied was handed out")
+        invariant(slot <= queuedForApplyUpTo, "what is applied was handed out")
         // Ignore a lower slot: it was reported by a table that a snapshot has since replaced.
         guard slot >= appliedUpTo else { return }
         table.advance(to: slot, at: now)

@@ -11,7 +11,7 @@ package struct Group: Hashable, Sendable {
     /// The node that should lead.
     package var preferredLeader: NodeID?
     /// Identifies this group in the node's `NodeLeases`. If nil, the group never becomes quiescent.
-    let ticket: GroupTicket?
+    let heartbeatID: HeartbeatGroupID?
 
     // The log, and how far it is accepted, chosen, durable and applied.
     var log: Log
@@ -21,15 +21,15 @@ package struct Group: Hashable, Sendable {
     var disk = DiskHealth()
     var table: ApplyProgress
     var catchUp = CatchUp()
-    /// The last `Heartbeat.storedByAll`.
-    var announcedStored = Slot.none
+    /// The last `Heartbeat.storedByAllUpTo`.
+    var announcedStoredUpTo = Slot.none
 
     // Membership.
     var bootstrap: Bootstrap
     var peers: Peers
     let handshake: Handshake
     /// When the bootstrap or the handshake sends its next introductions.
-    var nextIntroduction = Instant.zero
+    var nextIntroductionAt = Instant.zero
     var memberRequest: MemberRequest?
 
     // Leadership.
@@ -40,12 +40,12 @@ package struct Group: Hashable, Sendable {
     var quiescence: Quiescence?
     var grant: LeaseGrant
     var freshness = Freshness()
-    var announcedAt = Instant.zero
+    var lastWitnessAnnouncementAt = Instant.zero
 
     /// Whether this node's disk has free space beyond its reserve.
     private(set) var hasFreeSpace = true
     /// The nodes that this node has streams with, in both directions.
-    private(set) var streams: [NodeID] = []
+    private(set) var connectedPeers: [NodeID] = []
 
     /// - Parameters:
     ///   - state: what the ledger holds.
@@ -57,7 +57,7 @@ package struct Group: Hashable, Sendable {
     ///   - earlierProcessesEndedBy: a time after which no earlier process of this replica can have acted. `now` if that is unknown.
     package init(
         state: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, firstMembers: [NodeID], otherNodes: [NodeID] = [],
-        preferredLeader: NodeID?, settings: Settings, ticket: GroupTicket? = nil,
+        preferredLeader: NodeID?, settings: Settings, heartbeatID: HeartbeatGroupID? = nil,
         random: UInt64 = 0, earlierProcessesEndedBy: Instant? = nil, at now: Instant
     ) {
         invariant(appliedUpTo <= state.chosenUpTo, "what a table holds is chosen")
@@ -66,7 +66,7 @@ package struct Group: Hashable, Sendable {
         self.settings = settings
         self.settings.alpha = chosen.alpha
         self.preferredLeader = preferredLeader
-        self.ticket = ticket
+        self.heartbeatID = heartbeatID
         log = Log(start: state.chosenUpTo.next)
         for row in state.entries { log.store(row.entry, at: row.slot) }
         acceptor = Acceptor(promised: state.promise, chosenUpTo: state.chosenUpTo)
@@ -91,33 +91,33 @@ package struct Group: Hashable, Sendable {
     }
 
     /// - Parameter nodeBackoff: how many times longer than usual all replicas of this node wait, because it is overloaded.
-    /// - Parameter nodeStarvation: see `Settings.starvation`.
+    /// - Parameter nodeStarvation: see `Settings.starvationFactor`.
     package mutating func step(_ input: Input, at now: Instant, nodeBackoff: Int64 = 1, nodeStarvation: Int64 = 1) -> Output {
-        settings.starvation = nodeStarvation
+        settings.starvationFactor = nodeStarvation
         settings.backoff = max(nodeBackoff, backoff.timeoutFactor(at: now))
         var output = Output()
-        if quiescence != nil || leadership?.offersQuiescenceSince != nil, input.wakes { wake() }
+        if quiescence != nil || leadership?.offersQuiescenceSince != nil, input.endsQuiescence { endQuiescence() }
         switch input {
         case .received(let envelope): receive(envelope, now, &output)
         case .proposed(let commands, let stamp, let origins):
             invariant(commands.count <= proposalCapacity, "a leader is given no more than it has room for")
             propose(commands.map { .command($0) }, stamp: stamp, origins: origins, now, &output)
-        case .ticked(let random, let mayCampaign, let isCrowded):
+        case .ticked(let random, let mayCampaign, let hasManyActiveLeaders):
             election.random = random
-            tick(now, mayCampaign: mayCampaign, isCrowded: isCrowded, &output)
+            tick(now, mayCampaign: mayCampaign, hasManyActiveLeaders: hasManyActiveLeaders, &output)
         case .persisted(let receipt): handleSyncReceipt(receipt, now, &output)
         case .applied(let slot): recordApplied(upTo: slot, now, &output)
         case .ledgerRead(let request, let rows): answerFetch(request, with: rows, now, &output)
-        case .snapshotInstalled(let snapshot): installed(snapshot, now, &output)
+        case .snapshotInstalled(let snapshot): adoptSnapshot(snapshot, now, &output)
         case .snapshotNotFound: continueWithoutSnapshot(now)
         case .replacementWanted(let node): output.notices.append(.replacement(of: node, proposeReplacement(of: node, now, &output)))
         case .membersWanted(let nodes): requestMembers(nodes, now, &output)
         case .hasNoReplica(let node): handleNodeWithoutReplica(node, now, &output)
         case .freeSpaceChanged(let hasFreeSpace): self.hasFreeSpace = hasFreeSpace
-        case .streamsChanged(let nodes): streams = nodes
-        case .streamClosed(let node): noteClosedStream(to: node, now)
+        case .streamsChanged(let nodes): connectedPeers = nodes
+        case .streamClosed(let node): recordClosedStream(to: node, now)
         case .readsChanged(let reads): setReadMode(reads)
-        case .pauseNoticed: pauseNoticed(now)
+        case .machinePauseDetected: machinePauseDetected(now)
         case .confirmationWanted: confirmLeadership(now, &output)
         case .longCommandAnnounced(let byteCount):
             sendHeartbeats(now, askingFor: settings.lease * timeoutFactor(expecting: byteCount), &output)
@@ -127,9 +127,9 @@ package struct Group: Hashable, Sendable {
         if leads != nil, isConfigurationPending { tickConfiguration(now, &output) }
         if let target = leadership?.handover?.target { completeHandover(to: target, now, &output) }
         // End quiescence if this replica is no longer a member. Any message can reveal that its directory was rolled back.
-        if !isBootstrapped { wake() }
+        if !isBootstrapped { endQuiescence() }
         // Stay awake while a write is pending, since a quiescent leader would not notice that its ledger stalls.
-        if leads != nil, case .some = output.write { wake() }
+        if leads != nil, case .some = output.write { endQuiescence() }
         giveToTable(now, &output)
         requestSnapshot(now, &output)
         output.status = status
@@ -137,7 +137,7 @@ package struct Group: Hashable, Sendable {
     }
 
     private mutating func receive(_ envelope: Envelope, _ now: Instant, _ output: inout Output) {
-        guard admits(envelope, now, &output) else { return }
+        guard validateEnvelope(envelope, now, &output) else { return }
         let memberID = envelope.from.memberID
         let sender = memberID.node
         if peers.newerConfiguration != nil, !chosen.isMember(memberID) { return receive(fromNewMember: envelope, now, &output) }
@@ -161,17 +161,17 @@ package struct Group: Hashable, Sendable {
         case .handover(let message): handle(message, from: sender, now, &output)
         }
         // Record the sender's ballot with the promise, in order to detect later that the sender's directory was rolled back.
-        if promised > promisedBefore, promised.node == sender, let memory = peers.note(promised: promised, of: memberID) {
+        if promised > promisedBefore, promised.node == sender, let memory = peers.record(promised: promised, of: memberID) {
             write(peers: [memory], now, &output)
         }
     }
 
-    private mutating func tick(_ now: Instant, mayCampaign: Bool, isCrowded: Bool, _ output: inout Output) {
+    private mutating func tick(_ now: Instant, mayCampaign: Bool, hasManyActiveLeaders: Bool, _ output: inout Output) {
         guard isBootstrapped else { return tickBootstrap(now, &output) }
-        if let quiescenceEndsAt, now >= quiescenceEndsAt { wake() }
+        if let quiescenceEndsAt, now >= quiescenceEndsAt { endQuiescence() }
         if quiescence == nil {
             if leadership != nil {
-                tickLeadership(now, mayHandOver: mayCampaign, isCrowded: isCrowded, &output)
+                tickLeadership(now, mayHandOver: mayCampaign, hasManyActiveLeaders: hasManyActiveLeaders, &output)
             } else {
                 tickEarlyPreVote(now, &output)
                 tickElection(now, mayCampaign: mayCampaign, &output)
@@ -182,14 +182,14 @@ package struct Group: Hashable, Sendable {
         tickDiskProbe(now, &output)
         tickHandshake(now, &output)
         tickMembershipCheck(now, &output)
-        tickAnnouncement(now, &output)
+        tickWitnessAnnouncement(now, &output)
     }
 
     /// When the next tick is due. Earlier or later ticks do no harm.
     package var deadline: Instant {
-        guard isBootstrapped else { return nextIntroduction }
+        guard isBootstrapped else { return nextIntroductionAt }
         let ofRole = quiescenceEndsAt ?? leadership?.deadline ?? min(candidacy?.deadline ?? electionDueAt, earlyPreVoteDueAt)
-        let ofLog = min(catchUp.fetchDeadline, catchUp.snapshotDeadline(settings), chosenIndexDueAt, diskProbeDueAt)
-        return min(min(ofRole, ofLog), min(handshakeDueAt, membershipCheckDueAt, announcementDueAt))
+        let ofLog = min(catchUp.fetchDeadline, catchUp.snapshotDeadline(settings), chosenIndexWriteDueAt, diskProbeDueAt)
+        return min(min(ofRole, ofLog), min(handshakeDueAt, membershipCheckDueAt, witnessAnnouncementDueAt))
     }
 }

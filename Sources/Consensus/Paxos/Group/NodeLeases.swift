@@ -27,10 +27,10 @@ package struct NodeLeases: Hashable, Sendable {
 
     private struct Grantor: Hashable, Sendable {
         let node: NodeID
-        var echoed: Instant
+        var echoedSendTime: Instant
         var grantEnd: Instant
         var repliedAt: Instant
-        /// See `LeaseHolder.endsAt`.
+        /// See `FollowerReadLease.endsAt`.
         var readLeaseEnd: Instant?
     }
 
@@ -41,20 +41,20 @@ package struct NodeLeases: Hashable, Sendable {
 
     private struct FollowedGroup: Hashable, Sendable {
         let leader: NodeID
-        let ticket: GroupTicket
-        var contactAt: Instant
-        var readLease: HeldLease?
+        let heartbeatID: HeartbeatGroupID
+        var lastContactAt: Instant
+        var readLease: HeldReadLease?
         /// Whether this preferred leader has reported CPU starvation. Its group must wake when that ends, to report the recovery.
-        let awaitsRecovery: Bool
+        let wakesWhenStarvationEnds: Bool
         var grantedUntil = Instant.zero
-        var answeredProbe: Instant?
+        var echoedProbe: Instant?
     }
 
     private let process: UInt64
     private var settings: Settings
-    /// The quiescent groups that this node leads and follows, by `GroupTicket.number`.
-    private var led: [UInt16: LedGroup] = [:]
-    private var followed: [UInt16: FollowedGroup] = [:]
+    /// The quiescent groups that this node leads and follows, by `HeartbeatGroupID.number`.
+    private var ledGroups: [UInt16: LedGroup] = [:]
+    private var followedGroups: [UInt16: FollowedGroup] = [:]
     private var probes: [NodeID: Probe] = [:]
     /// Peers' clock readings that can be echoed only once lapsed leases are renewed. Newer ones don't replace them, or none might ever be.
     private var waitingProbes: [NodeID: Probe] = [:]
@@ -68,66 +68,72 @@ package struct NodeLeases: Hashable, Sendable {
     }
 
     /// Returns a group's ID in shared heartbeats. `number` must belong to one group for as long as the process runs.
-    package func ticket(_ number: UInt16) -> GroupTicket { GroupTicket(process: process, number: number) }
+    package func heartbeatID(_ number: UInt16) -> HeartbeatGroupID { HeartbeatGroupID(process: process, number: number) }
 
     // MARK: Groups
 
     package mutating func add(_ group: Group) {
-        guard let number = group.ticket?.number, let quiescence = group.quiescence else { return }
+        guard let number = group.heartbeatID?.number, let quiescence = group.quiescence else { return }
         switch quiescence {
         case .leads(let since):
             guard let leadership = group.leadership, let configuration = group.configuration else { return }
             let followers = leadership.followers.compactMap { peer -> Grantor? in
-                guard peer.isQuiescent, let echoed = peer.echoed, let end = peer.grantEnd, let repliedAt = peer.repliedAt else {
+                guard peer.isQuiescent, let echoedSendTime = peer.echoedSendTime, let end = peer.grantEnd, let repliedAt = peer.repliedAt
+                else {
                     return nil
                 }
-                return Grantor(node: peer.node, echoed: echoed, grantEnd: end, repliedAt: repliedAt, readLeaseEnd: peer.holder.endsAt)
+                return Grantor(
+                    node: peer.node, echoedSendTime: echoedSendTime, grantEnd: end, repliedAt: repliedAt,
+                    readLeaseEnd: peer.readLeaseState.endsAt)
             }
-            led[number] = LedGroup(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
-        case .follows(let leader, let ticket):
-            followed[number] = FollowedGroup(
-                leader: leader, ticket: ticket, contactAt: group.election.contactAt, readLease: group.acceptor.lease,
-                awaitsRecovery: group.preferredLeader == group.identity.node && group.settings.starvation > 1)
+            ledGroups[number] = LedGroup(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
+        case .follows(let leader, let heartbeatID):
+            followedGroups[number] = FollowedGroup(
+                leader: leader, heartbeatID: heartbeatID, lastContactAt: group.election.lastContactAt, readLease: group.acceptor.lease,
+                wakesWhenStarvationEnds: group.preferredLeader == group.identity.node && group.settings.starvationFactor > 1)
         }
     }
 
     package mutating func remove(_ group: inout Group) {
-        guard let number = group.ticket?.number else { return }
+        guard let number = group.heartbeatID?.number else { return }
         update(&group)
-        led[number] = nil
-        followed[number] = nil
+        ledGroups[number] = nil
+        followedGroups[number] = nil
     }
 
     /// Copies the leases, contact times and staleness bound that shared heartbeats have renewed into a quiescent group.
     package func update(_ group: inout Group) {
-        guard let number = group.ticket?.number else { return }
+        guard let number = group.heartbeatID?.number else { return }
         var isRenewed = false
-        for follower in led[number]?.followers ?? [] {
+        for follower in ledGroups[number]?.followers ?? [] {
             guard let index = group.leadership?.followers.firstIndex(where: { $0.node == follower.node }) else { continue }
-            if group.leadership?.followers[index].echoed != follower.echoed { isRenewed = true }
-            group.leadership?.followers[index].renew(echoed: follower.echoed, grantEnd: follower.grantEnd, repliedAt: follower.repliedAt)
-            if let end = follower.readLeaseEnd { group.noteReadLease(at: index, until: end) }
+            if group.leadership?.followers[index].echoedSendTime != follower.echoedSendTime { isRenewed = true }
+            group.leadership?.followers[index].recordSharedHeartbeatReply(
+                echoedSendTime: follower.echoedSendTime, grantEnd: follower.grantEnd, repliedAt: follower.repliedAt)
+            if let end = follower.readLeaseEnd { group.recordReadLease(at: index, until: end) }
         }
-        if isRenewed, let confirmedAt = group.confirmedAt, confirmedAt < .distantFuture { group.noteFreshness(asOf: confirmedAt) }
-        guard let entry = followed[number] else { return }
+        if isRenewed, let quorumConfirmedAt = group.quorumConfirmedAt, quorumConfirmedAt < .distantFuture {
+            group.recordFreshness(asOf: quorumConfirmedAt)
+        }
+        guard let entry = followedGroups[number] else { return }
         group.grant.extend(for: group.election.leaderBallot, until: entry.grantedUntil)
-        group.election.extend(from: entry.contactAt)
+        group.election.extend(from: entry.lastContactAt)
         group.acceptor.lease = entry.readLease
-        if let probe = entry.answeredProbe { group.noteFreshness(asOf: probe) }
+        if let probe = entry.echoedProbe { group.recordFreshness(asOf: probe) }
     }
 
     // MARK: Time
 
-    /// Call this once per heartbeat interval. `backoff` and `starvation` are the factors of the whole node.
-    package mutating func tick(at now: Instant, backoff: Int64 = 1, starvation: Int64 = 1) -> Output {
+    /// Call this once per heartbeat interval. `backoff` and `starvationFactor` are the factors of the whole node.
+    package mutating func tick(at now: Instant, backoff: Int64 = 1, starvationFactor: Int64 = 1) -> Output {
         settings.backoff = backoff
-        guard now >= trustsLeasesFrom else { return Output(wake: (Array(led.keys) + followed.keys).sorted()) }
+        guard now >= trustsLeasesFrom else { return Output(wake: (Array(ledGroups.keys) + followedGroups.keys).sorted()) }
         var output = Output()
         var named: [NodeID: GroupSet] = [:]
         var withHolders: [UInt16] = []
         var firstLeaseEnd = Instant.distantFuture
         let (lapsedBefore, silentBefore) = (now - settings.backoffExtraTime, now - settings.peerTimeout)
-        for (number, entry) in led where entry.since < now {
+        for (number, entry) in ledGroups where entry.since < now {
             let leaseEnd = entry.leaseEnd
             if leaseEnd > lapsedBefore, entry.followers.allSatisfy({ $0.repliedAt >= silentBefore }) {
                 firstLeaseEnd = min(firstLeaseEnd, leaseEnd)
@@ -140,23 +146,23 @@ package struct NodeLeases: Hashable, Sendable {
         // Wake a follower now if its election is due before the next tick.
         let nextTick = now + settings.heartbeatInterval
         let contactNeededSince = nextTick - settings.electionTimeout
-        for (number, entry) in followed {
-            let isElectionDue = entry.contactAt < contactNeededSince && entry.grantedUntil < nextTick
-            if isElectionDue || entry.awaitsRecovery && starvation == 1 { output.wake.append(number) }
+        for (number, entry) in followedGroups {
+            let isElectionDue = entry.lastContactAt < contactNeededSince && entry.grantedUntil < nextTick
+            if isElectionDue || entry.wakesWhenStarvationEnds && starvationFactor == 1 { output.wake.append(number) }
         }
         output.wake.sort()
         let grants = renewReadLeases(in: withHolders)
         output.messages = named.sorted { $0.key < $1.key }.map { node, groups in
             let message = NodeHeartbeat(
                 sentAt: time(now), lease: settings.lease * backoff, groups: groups,
-                answeredProbe: answerProbe(of: node, arrivedBefore: firstLeaseEnd), readGrants: grants[node])
+                echoedProbe: takeProbeToEcho(of: node, arrivedBefore: firstLeaseEnd), readGrants: grants[node])
             return (.heartbeat(message), node)
         }
         return output
     }
 
     /// Returns the peer's clock reading (probe) for the next heartbeat to echo. It must have arrived while all those groups still led.
-    private mutating func answerProbe(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
+    private mutating func takeProbeToEcho(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
         guard let newest = probes[node] else { return nil }
         let waiting = waitingProbes.removeValue(forKey: node) ?? newest
         if newest.arrivedAt < leaseEnd { return newest.time }
@@ -168,13 +174,13 @@ package struct NodeLeases: Hashable, Sendable {
     private mutating func renewReadLeases(in numbers: [UInt16]) -> [NodeID: NodeReadGrants] {
         var grants: [NodeID: NodeReadGrants] = [:]
         for number in numbers {
-            guard let entry = led[number] else { continue }
+            guard let entry = ledGroups[number] else { continue }
             for (index, follower) in entry.followers.enumerated() {
                 var ends: [Instant] { entry.followers.filter { $0.node != follower.node }.map(\.grantEnd) }
                 guard let end = follower.readLeaseEnd, let start = probes[follower.node]?.arrivedAt,
                     let span = settings.readLease(from: start, otherGrants: ends, grantsNeeded: entry.grantsNeeded)
                 else { continue }
-                led[number]?.followers[index].readLeaseEnd = max(end, start + settings.grantSpan(for: span))
+                ledGroups[number]?.followers[index].readLeaseEnd = max(end, start + settings.grantDuration(for: span))
                 grants[follower.node, default: NodeReadGrants(lease: span)].insert(number, lease: span)
             }
         }
@@ -182,7 +188,7 @@ package struct NodeLeases: Hashable, Sendable {
     }
 
     /// Handles a pause of the machine, during which the clock that measures leases stood still.
-    package mutating func pauseNoticed(at now: Instant) { trustsLeasesFrom = now + settings.lease }
+    package mutating func machinePauseDetected(at now: Instant) { trustsLeasesFrom = now + settings.lease }
 
     private func time(_ now: Instant) -> ProcessTime { ProcessTime(process: process, instant: now) }
 
@@ -198,16 +204,17 @@ package struct NodeLeases: Hashable, Sendable {
 
     private mutating func grantLeases(_ message: NodeHeartbeat, to leader: NodeID, _ now: Instant) -> NodeHeartbeatReply {
         var granted = GroupSet()
-        let until = now + settings.grantSpan(for: message.lease)
-        let probe = message.answeredProbe.flatMap { $0.process == process ? $0.instant : nil }
-        followed.changeValues { _, entry in
-            guard entry.leader == leader, entry.ticket.process == message.sentAt.process, message.groups.contains(entry.ticket.number)
+        let until = now + settings.grantDuration(for: message.lease)
+        let probe = message.echoedProbe.flatMap { $0.process == process ? $0.instant : nil }
+        followedGroups.mutateValues { _, entry in
+            guard entry.leader == leader, entry.heartbeatID.process == message.sentAt.process,
+                message.groups.contains(entry.heartbeatID.number)
             else { return }
-            entry.contactAt = now
+            entry.lastContactAt = now
             entry.grantedUntil = max(entry.grantedUntil, until)
-            if let probe { entry.answeredProbe = max(entry.answeredProbe ?? probe, probe) }
-            granted.insert(entry.ticket.number)
-            guard let probe, let grants = message.readGrants, grants.groups.contains(entry.ticket.number), let held = entry.readLease,
+            if let probe { entry.echoedProbe = max(entry.echoedProbe ?? probe, probe) }
+            granted.insert(entry.heartbeatID.number)
+            guard let probe, let grants = message.readGrants, grants.groups.contains(entry.heartbeatID.number), let held = entry.readLease,
                 probe > held.since
             else { return }
             entry.readLease?.endsAt = max(held.endsAt, probe + grants.lease)
@@ -221,11 +228,11 @@ package struct NodeLeases: Hashable, Sendable {
         guard message.sentAt.process == process, sentAt <= now else { return [] }
         probes[node] = Probe(time: message.probe, arrivedAt: now)
         var wake: [UInt16] = []
-        led.changeValues { number, entry in
+        ledGroups.mutateValues { number, entry in
             // Ignore a heartbeat from before the group became quiescent, since the group may have had another ballot then.
             guard entry.since < sentAt, let index = entry.followers.firstIndex(where: { $0.node == node }) else { return }
             guard message.groups.contains(number) else { return wake.append(number) }
-            entry.followers[index].echoed = max(entry.followers[index].echoed, sentAt)
+            entry.followers[index].echoedSendTime = max(entry.followers[index].echoedSendTime, sentAt)
             entry.followers[index].grantEnd = max(entry.followers[index].grantEnd, sentAt + settings.lease)
             entry.followers[index].repliedAt = now
         }
@@ -235,14 +242,14 @@ package struct NodeLeases: Hashable, Sendable {
 
 extension Group {
     /// Records that the table is fresh as of `moment`. The table of a quiescent replica holds everything that is chosen.
-    fileprivate mutating func noteFreshness(asOf moment: Instant) {
-        freshness.note(probe: moment, needs: appliedUpTo, appliedUpTo: appliedUpTo)
+    fileprivate mutating func recordFreshness(asOf moment: Instant) {
+        freshness.record(probe: moment, requiredSlot: appliedUpTo, appliedUpTo: appliedUpTo)
     }
 }
 
 extension Dictionary {
     /// Changes the values in place, without hashing their keys.
-    fileprivate mutating func changeValues(_ change: (Key, inout Value) -> Void) {
+    fileprivate mutating func mutateValues(_ change: (Key, inout Value) -> Void) {
         var index = startIndex
         while index != endIndex {
             let key = keys[index]

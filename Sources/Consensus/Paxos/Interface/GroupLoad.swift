@@ -1,25 +1,26 @@
 /// How much a group holds in memory. Each figure has a limit in the group's settings.
 package struct GroupLoad: Hashable, Sendable {
     /// Slots that are known to be chosen and not applied.
-    package let unapplied: Int
+    package let unappliedSlotCount: Int
     /// Slots above the chosen index, up to the last one in the log.
     package let open: Int
     /// Applied entries that are still in memory.
-    package let retained: Int
+    package let retainedEntryCount: Int
     package let logBytes: Int
     /// Slots that this leader has proposed and that are not known to be chosen.
-    package let unchosen: Int
+    package let unchosenSlotCount: Int
     /// `accept` messages that arrived out of order, and are buffered.
-    package let earlyRuns: Int
-    package let earlyBytes: Int
+    package let outOfOrderAcceptCount: Int
+    package let outOfOrderBytes: Int
     /// The largest number of unacknowledged bytes in flight to any one peer.
-    package let flightBytes: Int
+    package let bytesInFlight: Int
     /// Claims that wait for a write to be synced.
     package let pendingClaims: Int
 
     /// The load of a group that has no replica on this node.
     package static let none = GroupLoad(
-        unapplied: 0, open: 0, retained: 0, logBytes: 0, unchosen: 0, earlyRuns: 0, earlyBytes: 0, flightBytes: 0,
+        unappliedSlotCount: 0, open: 0, retainedEntryCount: 0, logBytes: 0, unchosenSlotCount: 0, outOfOrderAcceptCount: 0,
+        outOfOrderBytes: 0, bytesInFlight: 0,
         pendingClaims: 0)
 }
 

@@ -11,7 +11,7 @@ package struct GroupStatus: Hashable, Sendable {
     /// Whether this replica is in a configuration that governs open slots.
     package internal(set) var isMember = false
     /// Whether the table has replayed the entries that its file lacked at startup.
-    package internal(set) var isRolledForward = false
+    package internal(set) var hasReplayedLog = false
     package internal(set) var isReadable = false
     package internal(set) var refusesWrites = false
     /// The group's feature level. A non-member may not know it, and reports the level that the members' releases support.
@@ -22,17 +22,17 @@ package struct GroupStatus: Hashable, Sendable {
     /// See `Group.horizon`.
     package internal(set) var horizon: Slot = .none
     /// The ballot under which this replica accepts linearizable reads: as a readable leader, or with a read lease, which may have expired.
-    package internal(set) var readsUnder: Ballot?
+    package internal(set) var readBallot: Ballot?
     /// Whether clients may be waiting for this replica's table to apply entries.
-    package internal(set) var isTableAwaited: Bool = false
+    package internal(set) var mayClientsAwaitApply: Bool = false
     /// Whether this leader has proposed something that is not known to be chosen.
-    package internal(set) var hasOpenProposals = false
+    package internal(set) var hasUnchosenProposals = false
     /// Whether this leader's own ledger write may be the last thing needed to choose a slot, or to send a mark.
     package internal(set) var awaitsOwnWrite: Bool = false
     /// Whether the table's queue is full, and more entries wait for it.
     package internal(set) var hasApplyBacklog = false
     /// Whether the current chosen index still has to be written to the ledger.
-    package internal(set) var owesChosenIndex = false
+    package internal(set) var hasUnsavedChosenIndex = false
     package internal(set) var proposalCapacity = 0
     package internal(set) var proposalByteCapacity = 0
     /// When the next tick is due.

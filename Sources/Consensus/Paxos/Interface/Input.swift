@@ -5,8 +5,8 @@ package enum Input: Hashable, Sendable {
     /// clients that wait for these commands, so they should learn early that the commands are chosen.
     case proposed([[UInt8]], stamp: Stamp, origins: [NodeID] = [])
     /// A deadline has passed. `random` is a new random number. If `mayCampaign` is false, the replica postpones its election, and a leader
-    /// begins no handover. `isCrowded` is true if the node leads many groups that are not quiescent.
-    case ticked(random: UInt64, mayCampaign: Bool = true, isCrowded: Bool = false)
+    /// begins no handover. `hasManyActiveLeaders` is true if the node leads many groups that are not quiescent.
+    case ticked(random: UInt64, mayCampaign: Bool = true, hasManyActiveLeaders: Bool = false)
     case persisted(SyncReceipt)
     case applied(upTo: Slot)
     /// Rows that `Output.reads` asked for.
@@ -29,7 +29,7 @@ package enum Input: Hashable, Sendable {
     case streamClosed(NodeID)
     case readsChanged(ReadMode)
     /// The machine was paused, and the clock that measures leases stood still meanwhile.
-    case pauseNoticed
+    case machinePauseDetected
     /// Reads are waiting for proof that this replica still leads, so it should ask a quorum now.
     case confirmationWanted
     /// A command of this length is about to be proposed. The leader asks its followers for a longer lease.
@@ -46,13 +46,13 @@ package struct LogRequest: Hashable, Sendable {
     package let from: Slot
     package let through: Slot
     /// How many messages of rows to send, one after the other.
-    let runs: Int
+    let messageCount: Int
 
-    package init(peer: NodeID, from: Slot, through: Slot, runs: Int = 1) {
+    package init(peer: NodeID, from: Slot, through: Slot, messageCount: Int = 1) {
         self.peer = peer
         self.from = from
         self.through = through
-        self.runs = runs
+        self.messageCount = messageCount
     }
 }
 

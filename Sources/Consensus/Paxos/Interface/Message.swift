@@ -155,15 +155,15 @@ package struct Prepare: Hashable, Sendable {
     /// The first slot that the candidate does not know to be chosen.
     package let from: Slot
     /// The ballot whose leader has given up its lease in favour of this candidate.
-    package let released: Ballot?
+    package let releasedBallot: Ballot?
     /// In a retry, how many leading parts of the promise the candidate has received. The acceptor resends the rest, or only the first part
     /// if this is 0. Nil asks for all parts.
     package let received: UInt16?
 
-    package init(ballot: Ballot, from: Slot, released: Ballot?, received: UInt16? = nil) {
+    package init(ballot: Ballot, from: Slot, releasedBallot: Ballot?, received: UInt16? = nil) {
         self.ballot = ballot
         self.from = from
-        self.released = released
+        self.releasedBallot = releasedBallot
         self.received = received
     }
 }
@@ -248,12 +248,12 @@ package struct Mark: Hashable, Sendable {
     /// The last slot that the leader has durably accepted. The leader's own reads wait for the slots up to here.
     package let upTo: Slot
     /// The followers with read leases, ascending. The receiver waits for their acknowledgements as well as for a quorum.
-    package let holders: [NodeID]
+    package let leaseHolders: [NodeID]
 
-    package init(ballot: Ballot, upTo: Slot, holders: [NodeID]) {
+    package init(ballot: Ballot, upTo: Slot, leaseHolders: [NodeID]) {
         self.ballot = ballot
         self.upTo = upTo
-        self.holders = holders
+        self.leaseHolders = leaseHolders
     }
 }
 
@@ -263,13 +263,13 @@ package struct ReadGrant: Hashable, Sendable {
     package let probe: Instant
     package let lease: TimeSpan
     /// The lease is void unless the receiver has all slots up to here.
-    package let needs: Slot
+    package let requiredSlot: Slot
 
-    package init(ballot: Ballot, probe: Instant, lease: TimeSpan, needs: Slot) {
+    package init(ballot: Ballot, probe: Instant, lease: TimeSpan, requiredSlot: Slot) {
         self.ballot = ballot
         self.probe = probe
         self.lease = lease
-        self.needs = needs
+        self.requiredSlot = requiredSlot
     }
 }
 
@@ -280,23 +280,23 @@ package struct Heartbeat: Hashable, Sendable {
     /// The leader's clock. The reply echoes it, and the lease counts from here.
     package let sentAt: Instant
     /// The duration of the lease that the leader asks for. Zero if it wants none. The receiver then promises no other ballot for
-    /// `Settings.grantSpan`.
+    /// `Settings.grantDuration`.
     package let lease: TimeSpan
     /// What the receiver last acknowledged. A receiver that holds less has lost state, and stops voting.
     package let lastAcknowledged: Acknowledgement
     /// The receiver's newest clock reading (`HeartbeatReply.probe`) that arrived while the sender certainly still led. `horizon` covers all
     /// writes acknowledged before that reading.
-    package let answeredProbe: Instant?
+    package let echoedProbe: Instant?
     /// Offers to stop the idle group's own heartbeats. The value is the group's ID in the node's shared heartbeats, which replace them.
-    package let quiescenceOffer: GroupTicket?
+    package let quiescenceOffer: HeartbeatGroupID?
     /// The last slot that all full replicas have durably. Nil in a group without witnesses.
-    package let storedByAll: Slot?
+    package let storedByAllUpTo: Slot?
     /// The highest slot that any replica may regard as chosen. At least `chosenUpTo`.
     package let horizon: Slot
 
     package init(
         ballot: Ballot, ballotFirstSlot: Slot, chosenUpTo: Slot, sentAt: Instant, lease: TimeSpan, lastAcknowledged: Acknowledgement,
-        answeredProbe: Instant?, quiescenceOffer: GroupTicket? = nil, storedByAll: Slot? = nil, horizon: Slot = .none
+        echoedProbe: Instant?, quiescenceOffer: HeartbeatGroupID? = nil, storedByAllUpTo: Slot? = nil, horizon: Slot = .none
     ) {
         self.ballot = ballot
         self.ballotFirstSlot = ballotFirstSlot
@@ -304,9 +304,9 @@ package struct Heartbeat: Hashable, Sendable {
         self.sentAt = sentAt
         self.lease = lease
         self.lastAcknowledged = lastAcknowledged
-        self.answeredProbe = answeredProbe
+        self.echoedProbe = echoedProbe
         self.quiescenceOffer = quiescenceOffer
-        self.storedByAll = storedByAll
+        self.storedByAllUpTo = storedByAllUpTo
         self.horizon = max(horizon, chosenUpTo)
     }
 }
@@ -325,7 +325,7 @@ package struct HeartbeatReply: Hashable, Sendable {
     /// The highest feature level that the sender supports.
     package let supportedLevel: FeatureLevel
     /// How many voters the sender has streams with in both directions, itself included. 0 if not reported.
-    package let reach: UInt8
+    package let connectedVoterCount: UInt8
     /// Whether the sender has accepted the heartbeat's offer of quiescence.
     package let isQuiescent: Bool
     /// The last slot that the sender has durably, and so will never fetch again. Nil in a group without witnesses.
@@ -335,7 +335,8 @@ package struct HeartbeatReply: Hashable, Sendable {
 
     package init(
         ballot: Ballot, sentAt: Instant, acknowledgement: Acknowledgement, chosenUpTo: Slot, appliedUpTo: Slot, probe: Instant,
-        hasFreeSpace: Bool = true, supportedLevel: FeatureLevel = .v1, reach: UInt8 = 0, isQuiescent: Bool = false, storedUpTo: Slot? = nil,
+        hasFreeSpace: Bool = true, supportedLevel: FeatureLevel = .v1, connectedVoterCount: UInt8 = 0, isQuiescent: Bool = false,
+        storedUpTo: Slot? = nil,
         syncTime: TimeSpan? = nil
     ) {
         self.ballot = ballot
@@ -346,7 +347,7 @@ package struct HeartbeatReply: Hashable, Sendable {
         self.probe = probe
         self.hasFreeSpace = hasFreeSpace
         self.supportedLevel = supportedLevel
-        self.reach = reach
+        self.connectedVoterCount = connectedVoterCount
         self.isQuiescent = isQuiescent
         self.storedUpTo = storedUpTo
         self.syncTime = syncTime
@@ -357,12 +358,12 @@ package struct Fetch: Hashable, Sendable {
     package let from: Slot
     package let through: Slot
     /// How many messages of entries the receiver is to send one after the other, without further requests.
-    package let runs: UInt16
+    package let messageCount: UInt16
 
-    package init(from: Slot, through: Slot, runs: UInt16 = 1) {
+    package init(from: Slot, through: Slot, messageCount: UInt16 = 1) {
         self.from = from
         self.through = through
-        self.runs = runs
+        self.messageCount = messageCount
     }
 }
 
@@ -375,14 +376,14 @@ package struct ChosenEntries: Hashable, Sendable {
     /// The last slot that the sender has deleted from its log. It may overstate this, if a snapshot would be cheaper for both sides.
     package let compactedUpTo: Slot
     /// Whether another message of entries follows without a further request.
-    package let isFollowed: Bool
+    package let hasMoreMessages: Bool
 
-    package init(first: Slot, entries: [Entry], chosenUpTo: Slot, compactedUpTo: Slot = .none, isFollowed: Bool = false) {
+    package init(first: Slot, entries: [Entry], chosenUpTo: Slot, compactedUpTo: Slot = .none, hasMoreMessages: Bool = false) {
         self.first = first
         self.entries = entries
         self.chosenUpTo = chosenUpTo
         self.compactedUpTo = compactedUpTo
-        self.isFollowed = isFollowed
+        self.hasMoreMessages = hasMoreMessages
     }
 }
 
@@ -390,10 +391,10 @@ package struct Handover: Hashable, Sendable {
     /// The ballot whose lease is given up.
     package let ballot: Ballot
     /// The followers whose read leases may still be in force, ascending.
-    package let holders: [NodeID]
+    package let leaseHolders: [NodeID]
 
-    package init(ballot: Ballot, holders: [NodeID] = []) {
+    package init(ballot: Ballot, leaseHolders: [NodeID] = []) {
         self.ballot = ballot
-        self.holders = holders
+        self.leaseHolders = leaseHolders
     }
 }

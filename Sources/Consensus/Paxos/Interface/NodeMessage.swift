@@ -5,7 +5,7 @@ package enum NodeMessage: Hashable, Sendable {
 }
 
 /// Identifies a group in the shared heartbeats of one process. After a restart, the number may belong to another group.
-package struct GroupTicket: Hashable, Sendable {
+package struct HeartbeatGroupID: Hashable, Sendable {
     /// Identifies the process. It is chosen at random on each start.
     package let process: UInt64
     package let number: UInt16
@@ -33,20 +33,20 @@ package struct NodeHeartbeat: Hashable, Sendable {
     package let lease: TimeSpan
     package let groups: GroupSet
     /// The receiver's last clock reading (`NodeHeartbeatReply.probe`), echoed so that it can bound the staleness of its tables.
-    package let answeredProbe: ProcessTime?
+    package let echoedProbe: ProcessTime?
     /// Renewals of the receiver's read leases. Nil if it holds none in these groups.
     package let readGrants: NodeReadGrants?
 
-    package init(sentAt: ProcessTime, lease: TimeSpan, groups: GroupSet, answeredProbe: ProcessTime?, readGrants: NodeReadGrants? = nil) {
+    package init(sentAt: ProcessTime, lease: TimeSpan, groups: GroupSet, echoedProbe: ProcessTime?, readGrants: NodeReadGrants? = nil) {
         self.sentAt = sentAt
         self.lease = lease
         self.groups = groups
-        self.answeredProbe = answeredProbe
+        self.echoedProbe = echoedProbe
         self.readGrants = readGrants
     }
 }
 
-/// Renews a node's read leases in all `groups`, as one `ReadGrant` each would. The leases count from the heartbeat's `answeredProbe`.
+/// Renews a node's read leases in all `groups`, as one `ReadGrant` each would. The leases count from the heartbeat's `echoedProbe`.
 package struct NodeReadGrants: Hashable, Sendable {
     package private(set) var lease: TimeSpan
     package private(set) var groups: GroupSet
@@ -78,7 +78,7 @@ package struct NodeHeartbeatReply: Hashable, Sendable {
     }
 }
 
-/// A bit set of `GroupTicket` numbers.
+/// A bit set of `HeartbeatGroupID` numbers.
 package struct GroupSet: Hashable, Sendable {
     package private(set) var bytes: [UInt8]
 

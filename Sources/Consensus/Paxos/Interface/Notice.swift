@@ -9,7 +9,7 @@ package enum Notice: Hashable, Sendable {
     case follows(NodeID, Ballot)
     case handsOver(to: NodeID)
     /// A peer has streams with more voters than this leader has. Each count includes the replica itself.
-    case reachesMore(NodeID, Int, than: Int)
+    case peerIsBetterConnected(NodeID, Int, than: Int)
     /// The disk has become slow, or has recovered (nil).
     case diskChanged(slowSyncTime: TimeSpan?)
     case replacement(of: NodeID, ReplacementAnswer)
@@ -22,16 +22,16 @@ package enum Notice: Hashable, Sendable {
     /// A learner has caught up, so the leader proposes that it votes.
     case promotes(NodeID)
     /// The slots that this replica lacks are compacted, or its own table is lost.
-    case awaitsSnapshot(atLeast: Slot)
+    case snapshotNeeded(atLeast: Slot)
     case snapshotInstalled(Slot)
-    /// The log has exceeded its size limit, and dropped the slots from `needs` on, which this peer still lacks.
-    case logTooLarge(for: NodeID, needs: Slot)
+    /// The log has exceeded its size limit, and dropped the slots from `requiredSlot` on, which this peer still lacks.
+    case logTooLarge(for: NodeID, requiredSlot: Slot)
     /// The leader throttles writes, so that this follower catches up. Nil when the throttling ends.
     case slowsWrites(for: NodeID?)
     /// The group has added this replica as a learner.
     case joined
     /// The given founding member started with other data than this one: from a different backup, or from none.
-    case differsInOrigin(NodeID)
+    case peerHasOtherOrigin(NodeID)
     case cannotBootstrap(BootstrapBlocker)
 }
 
@@ -55,11 +55,11 @@ package enum ReplacementAnswer: Hashable, Sendable {
 package enum ReplacementRefusal: Hashable, Sendable {
     /// This replica does not lead, or is not ready to.
     case doesNotLead
-    case isNotOtherMember
+    case isLeaderOrNotMember
     /// No non-member has introduced itself from this node.
     case hasNoNewcomer
     /// The member has replied recently, or this leader has not led for long enough to tell that it is silent.
-    case mayBeAlive
+    case memberMayBeAlive
     /// The newcomer's release is too old to apply the group's log.
     case isTooOld(for: FeatureLevel)
     /// Only one change is allowed at a time. An earlier one is not chosen, or does not govern yet.
@@ -87,7 +87,7 @@ package enum NonMemberReason: Hashable, Sendable {
     /// The peer's group exists, and knows another incarnation of this replica.
     case otherIncarnationKnown(by: NodeID)
     /// The peer's group does not include this node.
-    case notNamed(by: NodeID)
+    case notInConfiguration(by: NodeID)
     /// The peer's group exists, and this ledger holds nothing of it.
     case ledgerLacksGroup(ofGroupOf: NodeID)
     /// A peer remembers something of this incarnation that the ledger does not hold, so the directory was restored from an older copy.
@@ -95,7 +95,7 @@ package enum NonMemberReason: Hashable, Sendable {
 
     /// The reason to give when a peer's configuration lists another incarnation for this replica's node, or does not list the node.
     static func reported(by node: NodeID, naming member: Configuration.Member?) -> NonMemberReason {
-        member == nil ? .notNamed(by: node) : .otherIncarnationKnown(by: node)
+        member == nil ? .notInConfiguration(by: node) : .otherIncarnationKnown(by: node)
     }
 
     var reporter: NodeID? {

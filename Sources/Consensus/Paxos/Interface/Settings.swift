@@ -13,11 +13,11 @@ package struct Settings: Hashable, Sendable {
     /// How often a leader sends heartbeats. Several fit into an election timeout, so that some may be lost.
     package var heartbeatInterval = TimeSpan.milliseconds(50)
     /// A leader that has sent no entries for this long sends half as many heartbeats.
-    package var idleAfter = TimeSpan.milliseconds(2000)
+    package var idleThreshold = TimeSpan.milliseconds(2000)
     /// A leader that has sent no entries for this long offers quiescence. Waking costs nothing, so this is short.
-    package var quiescentAfter = TimeSpan.milliseconds(150)
+    package var quiescenceThreshold = TimeSpan.milliseconds(150)
     /// The longest time for which a quiescent group sends no heartbeats of its own. They carry the clock by which keys expire.
-    package var quiescenceMax = TimeSpan.milliseconds(60_000)
+    package var quiescenceDurationMax = TimeSpan.milliseconds(60_000)
     /// The longest lease, during which the leader answers reads without asking a quorum. A restarted replica always waits until such a
     /// lease must have expired.
     package var lease = TimeSpan.milliseconds(300)
@@ -35,27 +35,27 @@ package struct Settings: Hashable, Sendable {
     /// How long a transfer of several messages waits for the next one before it fails. One message must cross the link in this time.
     package var transferTimeout = TimeSpan.milliseconds(5000)
     /// How long the next part of a promise may take before the candidate asks for it again. This doubles each time.
-    package var partTimeout = TimeSpan.milliseconds(1000)
+    package var promisePartTimeout = TimeSpan.milliseconds(1000)
     /// A leader steps down after this long without a ledger sync, or without progress of its table while a follower's table advances.
     package var stallLimit = TimeSpan.milliseconds(1000)
     /// How long the preferred leader must have kept up before leadership moves to it.
-    package var handoverStableTime = TimeSpan.milliseconds(1000)
+    package var stableTimeBeforeHandover = TimeSpan.milliseconds(1000)
     /// How long a leader refuses commands for a handover before it cancels the handover.
     package var handoverTimeout = TimeSpan.milliseconds(500)
     /// How long a peer must have had streams with more voters than the leader before leadership moves to it. The two ends of a broken
     /// stream notice it within a second of each other.
-    package var reachStableTime = TimeSpan.milliseconds(1500)
+    package var connectivityStableTime = TimeSpan.milliseconds(1500)
     package var introductionInterval = TimeSpan.milliseconds(100)
     /// How long a leader works on a change of members after the last request for it.
     package var memberRequestTimeout = TimeSpan.milliseconds(5000)
     package var fetchTimeout = TimeSpan.milliseconds(300)
     /// How long a new chosen index may wait to be stored along with another write. After that it gets a write of its own, so an idle node's
     /// ledger soon shows acknowledged writes as chosen.
-    package var chosenPersistDelay = TimeSpan.milliseconds(100)
+    package var chosenIndexWriteDelay = TimeSpan.milliseconds(100)
     /// Under steady writes, the stored chosen index lags by fewer slots than this. After a restart, those slots must be chosen again.
-    package var chosenLagSlotsMax = 512
+    package var chosenIndexLagSlotsMax = 512
     /// Under steady writes, the longest time for which the stored chosen index may lag.
-    package var chosenLagMax = TimeSpan.milliseconds(100)
+    package var chosenIndexLagTimeMax = TimeSpan.milliseconds(100)
 
     /// α: slot *s* is governed by the configuration chosen at or below *s − α*. It also bounds the slots in flight. Every release
     /// bootstraps groups with this value. A value in the group's log takes precedence.
@@ -65,11 +65,11 @@ package struct Settings: Hashable, Sendable {
     /// The most bytes of entries in one message, unless a single entry is larger.
     package var messageBytesMax = 1 << 20
     /// The most bytes of entries that are sure to go by datagram. Longer messages may go by stream, which is slower but hardly loses any.
-    package var shortMessageBytesMax = 1000
+    package var datagramBytesMax = 1000
     /// A message with this many bytes of entries does not fit into a datagram, so it is always sent by stream.
-    package var streamBytesMin = 2000
+    package var streamedMessageBytesMin = 2000
     /// The most bytes of unacknowledged entries in flight to one peer.
-    package var flightBytesMax = 8 << 20
+    package var bytesInFlightMax = 8 << 20
     /// How many applied entries are kept in memory for followers that are slightly behind.
     package var retainedEntriesMax = 4096
     package var retainedBytesMax = 4 << 20
@@ -79,41 +79,41 @@ package struct Settings: Hashable, Sendable {
     /// Under a memory limit, a follower whose table is behind takes no entries while its log in memory holds more bytes than this.
     package var followerLogBytesMax = Int.max
     /// The most entries that may be queued at the table, and not applied yet.
-    package var applyingEntriesMax = 4096
+    package var applyQueueEntriesMax = 4096
 
     /// The most no-operations that a leader has open at a time. It proposes them so that a new configuration takes effect soon.
-    package var openNoOperationsMax = 512
+    package var noOperationsInFlightMax = 512
 
     /// Whether a leader slows writes for a follower that would not catch up otherwise.
-    package var pacesCatchUp = true
+    package var throttlesWritesForCatchUp = true
     /// Whether a replica that grants a pre-vote postpones its own, and whether a leader backs off. Safety depends on neither this nor
-    /// `pacesCatchUp`, so the state explorer turns both off.
-    package var backsOff = true
+    /// `throttlesWritesForCatchUp`, so the state explorer turns both off.
+    package var isBackoffEnabled = true
     /// The current multiplier of the timeouts with which a replica waits for its peers. It does not lengthen leases.
     var backoff: Int64 = 1
     /// How badly this node is starved of CPU. Normally 1, it grows each time the process stalls for longer than an election timeout.
-    var starvation: Int64 = 1
+    var starvationFactor: Int64 = 1
 
     package init() {}
 
     /// When the next heartbeat is due. The leaders on a machine align their heartbeats to a few moments per interval, so that those for one
     /// peer share a datagram. With a single moment, the datagrams of a thousand groups would overflow the peer's socket buffer.
-    func nextHeartbeat(of incarnation: Incarnation, after now: Instant, _ interval: TimeSpan) -> Instant {
+    func nextHeartbeatTime(of incarnation: Incarnation, after now: Instant, _ interval: TimeSpan) -> Instant {
         let interval = interval.nanoseconds
         guard interval > 0 else { return now }
-        let offset = interval / Self.heartbeatMoments * Int64(incarnation.rawValue % UInt64(Self.heartbeatMoments))
+        let offset = interval / Self.heartbeatPhaseCount * Int64(incarnation.rawValue % UInt64(Self.heartbeatPhaseCount))
         return Instant(nanoseconds: ((now.nanoseconds - offset) / interval + 1) * interval + offset)
     }
 
-    private static let heartbeatMoments: Int64 = 4
+    private static let heartbeatPhaseCount: Int64 = 4
 
     /// How long a follower must honour a lease that it has granted. The lease is stretched by the worst clock drift: a slow clock at the
     /// leader, and a fast one at the follower.
-    package func grantSpan(for lease: TimeSpan) -> TimeSpan {
+    package func grantDuration(for lease: TimeSpan) -> TimeSpan {
         TimeSpan(nanoseconds: lease.nanoseconds * (1000 + clockDriftPerMille) / (1000 - clockDriftPerMille) + 1)
     }
 
-    package var leasedReads: Bool { reads != .quorum }
+    package var usesLeases: Bool { reads != .quorum }
 
     /// The duration of a read lease for a follower whose probe arrived at `moment`. Nil if none may be granted. The holder, the leader, and
     /// the other voters whose grants are in force have to be a quorum for the whole duration.
@@ -129,17 +129,17 @@ package struct Settings: Hashable, Sendable {
     package var electionTimeout: TimeSpan { baseElectionTimeout * backoff }
 
     /// The election timeout without back-off.
-    var baseElectionTimeout: TimeSpan { grantSpan(for: lease) }
+    var baseElectionTimeout: TimeSpan { grantDuration(for: lease) }
 
     /// The time that the back-off adds to each timeout. A quiescent group also tolerates an expired lease for this long: on an overloaded
     /// node, it is the heartbeats of active groups that delay the renewal.
     var backoffExtraTime: TimeSpan { baseElectionTimeout * (backoff - 1) }
 
     /// The delay that a CPU-starved node reports to its leaders as if it were its disk's sync time. Zero on any other node.
-    var starvationDelay: TimeSpan { baseElectionTimeout * (starvation - 1) }
+    var starvationDelay: TimeSpan { baseElectionTimeout * (starvationFactor - 1) }
 
     /// The size from which an entry counts as long. An event loop copies such an entry several times, and sends no heartbeat meanwhile.
-    package static let longEntryBytes: Int = 8 << 20
+    package static let largeEntryBytesMin: Int = 8 << 20
 
     /// The stall limit for a log of `byteCount` bytes. It grows with the size, since even a healthy disk needs longer for long entries.
     func stallLimit(holding byteCount: Int) -> TimeSpan { stallLimit * Int64(1 + byteCount / (12 << 20)) }
@@ -160,5 +160,5 @@ package struct Settings: Hashable, Sendable {
     var voteRetryInterval: TimeSpan { heartbeatInterval * 2 * backoff }
 
     /// The most messages of entries that one fetch may ask for.
-    var fetchRunsMax: Int { min(max(1, flightBytesMax / messageBytesMax), 64) }
+    var messagesPerFetchMax: Int { min(max(1, bytesInFlightMax / messageBytesMax), 64) }
 }

@@ -10,16 +10,16 @@ struct Acceptor: Hashable, Sendable {
     private(set) var first: Slot
     /// The last slot of the gapless run from `first` on that is accepted at `ballot`, or known to be chosen.
     private(set) var upTo: Slot
-    /// `accept` messages that arrived out of order, ascending by first slot. Limited to α messages and `Settings.flightBytesMax`.
-    private(set) var early: [Accept] = []
-    private(set) var earlyBytes = 0
+    /// `accept` messages that arrived out of order, ascending by first slot. Limited to α messages and `Settings.bytesInFlightMax`.
+    private(set) var outOfOrderAccepts: [Accept] = []
+    private(set) var outOfOrderBytes = 0
     /// The chosen index that the heartbeats of `ballot` have announced.
-    private(set) var announced = Slot.none
+    private(set) var announcedChosenUpTo = Slot.none
     /// The last slot that was dropped on arrival, because this replica or its table was too far behind.
     private(set) var droppedUpTo = Slot.none
-    var learner = EarlyLearner()
+    var earlyLearner = EarlyLearner()
     /// This follower's read lease. It ends when the follower makes a new promise or accepts a configuration.
-    var lease: HeldLease?
+    var lease: HeldReadLease?
 
     init(promised: Ballot, chosenUpTo: Slot) {
         self.promised = promised
@@ -30,7 +30,7 @@ struct Acceptor: Hashable, Sendable {
     /// What this replica may acknowledge once all its writes are synced.
     var accepted: Acknowledgement { Acknowledgement(ballot: ballot, upTo: upTo) }
 
-    var markedUpTo: Slot { learner.mark?.upTo ?? .none }
+    var markedUpTo: Slot { earlyLearner.mark?.upTo ?? .none }
 
     mutating func promise(_ ballot: Ballot) {
         invariant(ballot > promised, "a promise never moves back")
@@ -69,8 +69,8 @@ struct Acceptor: Hashable, Sendable {
 
     /// Accepts the buffered messages that no longer follow a gap.
     mutating func acceptBuffered(into log: inout Log, _ accepted: inout [SlottedEntry]) {
-        while let message = early.first, message.first <= upTo.next {
-            earlyBytes -= early.removeFirst().entries.byteCount
+        while let message = outOfOrderAccepts.first, message.first <= upTo.next {
+            outOfOrderBytes -= outOfOrderAccepts.removeFirst().entries.byteCount
             accept(message, into: &log, &accepted)
         }
     }
@@ -81,15 +81,15 @@ struct Acceptor: Hashable, Sendable {
         upTo = entries.last?.slot ?? upTo
     }
 
-    mutating func bufferEarly(_ message: Accept, _ settings: Settings) {
+    mutating func bufferOutOfOrder(_ message: Accept, _ settings: Settings) {
         let bytes = message.entries.byteCount
-        guard earlyBytes + bytes <= settings.flightBytesMax, early.count < settings.alpha,
-            !early.contains(where: { $0.first == message.first && $0.entries.count >= message.entries.count })
+        guard outOfOrderBytes + bytes <= settings.bytesInFlightMax, outOfOrderAccepts.count < settings.alpha,
+            !outOfOrderAccepts.contains(where: { $0.first == message.first && $0.entries.count >= message.entries.count })
         else { return }
-        early.insert(message, at: early.firstIndex { $0.first > message.first } ?? early.count)
-        earlyBytes += bytes
+        outOfOrderAccepts.insert(message, at: outOfOrderAccepts.firstIndex { $0.first > message.first } ?? outOfOrderAccepts.count)
+        outOfOrderBytes += bytes
     }
 
     mutating func drop(upTo slot: Slot) { droppedUpTo = max(droppedUpTo, slot) }
-    mutating func note(announced slot: Slot) { announced = max(announced, slot) }
+    mutating func record(announcedChosenUpTo slot: Slot) { announcedChosenUpTo = max(announcedChosenUpTo, slot) }
 }

@@ -3,25 +3,25 @@ import DecreeInvariants
 /// How far the table has applied the log.
 struct ApplyProgress: Hashable, Sendable {
     /// The last slot that was handed to the table. Never below `appliedUpTo`.
-    private(set) var handedUpTo: Slot
+    private(set) var queuedForApplyUpTo: Slot
     private(set) var appliedUpTo: Slot
     /// Since when the table has had entries to apply without reporting progress. Nil while it has none.
     private(set) var busySince: Instant?
     /// After a start, the table first replays what its file lacked, up to this slot.
-    private let rollsForwardTo: Slot
+    private let replayEndSlot: Slot
 
     init(appliedUpTo: Slot, rollingForwardTo end: Slot) {
         self.appliedUpTo = min(appliedUpTo, end)
-        handedUpTo = end
-        rollsForwardTo = end
+        queuedForApplyUpTo = end
+        replayEndSlot = end
     }
 
-    var isRolledForward: Bool { appliedUpTo >= rollsForwardTo }
+    var hasReplayedLog: Bool { appliedUpTo >= replayEndSlot }
 
     mutating func giveToTable(upTo limit: Slot, from log: Log, at now: Instant, _ output: inout Output) {
-        while handedUpTo < limit {
-            handedUpTo = handedUpTo.next
-            output.apply.append(SlottedEntry(slot: handedUpTo, entry: log.chosenEntry(at: handedUpTo)))
+        while queuedForApplyUpTo < limit {
+            queuedForApplyUpTo = queuedForApplyUpTo.next
+            output.apply.append(SlottedEntry(slot: queuedForApplyUpTo, entry: log.chosenEntry(at: queuedForApplyUpTo)))
             busySince = busySince ?? now
         }
     }
@@ -30,7 +30,7 @@ struct ApplyProgress: Hashable, Sendable {
     mutating func advance(to slot: Slot, at now: Instant) {
         invariant(slot >= appliedUpTo, "a table never moves back")
         appliedUpTo = slot
-        handedUpTo = max(handedUpTo, slot)
-        busySince = appliedUpTo < handedUpTo ? now : nil
+        queuedForApplyUpTo = max(queuedForApplyUpTo, slot)
+        busySince = appliedUpTo < queuedForApplyUpTo ? now : nil
     }
 }

@@ -15,7 +15,7 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     /// Where a new learner can join: a configuration's number, and a chosen slot whose snapshot includes it, as reported by `sender`.
-    struct Admission: Hashable, Sendable {
+    struct JoinPoint: Hashable, Sendable {
         let configuration: UInt64
         let slot: Slot
         let sender: NodeID
@@ -30,19 +30,19 @@ struct Bootstrap: Hashable, Sendable {
     /// The cluster's other nodes. They may have replicas of an existing group, and a second group must not form beside it.
     private var otherNodes: [NodeID]
     /// The first members whose incarnations are known so far, ascending by node.
-    private(set) var known: [Configuration.Member]
+    private(set) var knownFirstMembers: [Configuration.Member]
     private let supportedLevel: FeatureLevel
-    private(set) var firstLevels: FirstLevels
+    private(set) var firstMemberLevels: FirstMemberLevels
     /// The nodes that have stored the same first members.
-    private var confirmed: [NodeID] = []
+    private var confirmedNodes: [NodeID] = []
     /// The stored first members that have lost their directories: their nodes came back as non-members, with another incarnation.
-    private var lost: [NodeID] = []
+    private var lostFirstMembers: [NodeID] = []
     /// The nodes that the last `waitingFor` notice named.
-    private(set) var missing: [NodeID] = []
-    private var withOtherOrigin: [NodeID] = []
-    private var withoutReplica: [NodeID] = []
+    private(set) var missingNodes: [NodeID] = []
+    private var nodesWithOtherOrigin: [NodeID] = []
+    private var nodesWithoutReplica: [NodeID] = []
     /// The feature levels that the members have reported to this non-member.
-    private var levels: [NodeID: FeatureLevel] = [:]
+    private var levelsByMember: [NodeID: FeatureLevel] = [:]
     /// Whether the group is known to exist already, perhaps on other nodes only, because a first member has said that it is not in it.
     private var groupExists = false
     /// A first member that has stored a different list of first members.
@@ -50,8 +50,8 @@ struct Bootstrap: Hashable, Sendable {
     private var reportedBlocker: BootstrapBlocker?
     /// Whether a member has reported that the group's configuration does not include this node.
     var isExcluded = false
-    /// The last `Admission` that this non-member has seen in a message of a leader or a candidate.
-    private(set) var admission: Admission?
+    /// The last `JoinPoint` that this non-member has seen in a message of a leader or a candidate.
+    private(set) var joinPoint: JoinPoint?
 
     init(
         identity: ReplicaIdentity, origin: Origin, membership: Membership, firstMembers: [NodeID], otherNodes: [NodeID],
@@ -59,20 +59,20 @@ struct Bootstrap: Hashable, Sendable {
     ) {
         self.identity = identity
         self.supportedLevel = supportedLevel
-        firstLevels = FirstLevels(own: identity.memberID, supporting: supportedLevel)
+        firstMemberLevels = FirstMemberLevels(own: identity.memberID, supporting: supportedLevel)
         self.origin = origin
         self.membership = membership
         self.firstMembers = firstMembers.sorted()
         self.otherNodes = otherNodes.filter { $0 != identity.node }
-        known = membership.genesis.isEmpty ? [Configuration.Member(identity.memberID)] : membership.genesis
+        knownFirstMembers = membership.genesis.isEmpty ? [Configuration.Member(identity.memberID)] : membership.genesis
     }
 
     var stage: Stage { membership.stage }
-    var firstPeers: [NodeID] { firstMembers.filter { $0 != identity.node } }
-    var lowestMemberLevel: FeatureLevel { levels.values.min() ?? .v1 }
+    var otherFirstMembers: [NodeID] { firstMembers.filter { $0 != identity.node } }
+    var lowestMemberLevel: FeatureLevel { levelsByMember.values.min() ?? .v1 }
 
     /// The nodes to send introductions to.
-    var recipients: [NodeID] { firstPeers + (asksAllNodes ? otherNodes.filter { !withoutReplica.contains($0) } : []) }
+    var recipients: [NodeID] { otherFirstMembers + (asksAllNodes ? otherNodes.filter { !nodesWithoutReplica.contains($0) } : []) }
 
     /// Whether this replica also introduces itself to nodes that are not first members. The cluster file may assign an existing group to
     /// new nodes only, which would then bootstrap a second group. So the lowest first member asks all other nodes. That suffices, since no
@@ -83,20 +83,26 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     /// Whether every node that this replica has to ask has said that it has no replica.
-    private var isFirstGroup: Bool { !asksAllNodes || otherNodes.allSatisfy(withoutReplica.contains) }
+    private var hasRuledOutExistingGroup: Bool { !asksAllNodes || otherNodes.allSatisfy(nodesWithoutReplica.contains) }
 
     /// Whether all other first members have stored the same members. A lost member never will, so a majority decides without it. Since the
     /// lost one may have been responsible for asking the other nodes, this replica must then have asked them itself.
-    private var isConfirmed: Bool {
-        if confirmed.count == firstMembers.count - 1 { return true }
-        let open = membership.genesis.map(\.node).filter { $0 != identity.node && (lost.contains($0) || !confirmed.contains($0)) }
-        return !open.isEmpty && open.allSatisfy(lost.contains) && 2 * open.count < membership.genesis.count && isFirstGroup
+    private var isGenesisConfirmed: Bool {
+        if confirmedNodes.count == firstMembers.count - 1 { return true }
+        let open = membership.genesis.map(\.node).filter {
+            $0 != identity.node && (lostFirstMembers.contains($0) || !confirmedNodes.contains($0))
+        }
+        return !open.isEmpty && open.allSatisfy(lostFirstMembers.contains) && 2 * open.count < membership.genesis.count
+            && hasRuledOutExistingGroup
     }
 
     var blocker: BootstrapBlocker? {
-        if stage == .bootstrapping, known.map(\.node) == firstMembers, known.hasWitnessQuorum { return .tooManyWitnesses }
-        guard stage == .ready, !isConfirmed else { return nil }
-        return 2 * lost.count >= membership.genesis.count ? .lostMembers(lost.sorted()) : conflictingMember.map { .otherMembers(at: $0) }
+        if stage == .bootstrapping, knownFirstMembers.map(\.node) == firstMembers, knownFirstMembers.hasWitnessQuorum {
+            return .tooManyWitnesses
+        }
+        guard stage == .ready, !isGenesisConfirmed else { return nil }
+        return 2 * lostFirstMembers.count >= membership.genesis.count
+            ? .lostMembers(lostFirstMembers.sorted()) : conflictingMember.map { .otherMembers(at: $0) }
     }
 
     /// Adopts the nodes of a new cluster file. Returns true if that restarts the bootstrap.
@@ -116,24 +122,24 @@ struct Bootstrap: Hashable, Sendable {
 
     /// The stage that this replica may enter now, if any.
     func nextStage(isStagePending: Bool) -> (stage: Stage, genesis: [Configuration.Member])? {
-        if stage == .ready, !isStagePending, isConfirmed { return (.bootstrapped, membership.genesis) }
-        guard stage == .bootstrapping, known.map(\.node) == firstMembers, isFirstGroup else { return nil }
-        guard firstLevels.common(to: known) != nil else { return nil }
+        if stage == .ready, !isStagePending, isGenesisConfirmed { return (.bootstrapped, membership.genesis) }
+        guard stage == .bootstrapping, knownFirstMembers.map(\.node) == firstMembers, hasRuledOutExistingGroup else { return nil }
+        guard firstMemberLevels.commonLevel(to: knownFirstMembers) != nil else { return nil }
         // Don't bootstrap with a majority of witnesses, which directories made under different cluster files can add up to.
-        return known.hasWitnessQuorum ? nil : (.ready, known)
+        return knownFirstMembers.hasWitnessQuorum ? nil : (.ready, knownFirstMembers)
     }
 
-    mutating func reportMissing(_ output: inout Output) {
-        let heard = stage == .ready ? confirmed : firstLevels.nodes + withoutReplica
-        let awaited = (firstPeers + (stage == .bootstrapping && asksAllNodes ? otherNodes : [])).filter { !heard.contains($0) }
-        if awaited != missing, !awaited.isEmpty { output.notices.append(.waitingFor(awaited)) }
-        missing = awaited
+    mutating func reportMissingNodes(_ output: inout Output) {
+        let heard = stage == .ready ? confirmedNodes : firstMemberLevels.nodes + nodesWithoutReplica
+        let awaited = (otherFirstMembers + (stage == .bootstrapping && asksAllNodes ? otherNodes : [])).filter { !heard.contains($0) }
+        if awaited != missingNodes, !awaited.isEmpty { output.notices.append(.waitingFor(awaited)) }
+        missingNodes = awaited
         if let blocker, blocker != reportedBlocker { output.notices.append(.cannotBootstrap(blocker)) }
         reportedBlocker = blocker
     }
 
-    /// Inspects a message that this non-member can't handle yet, and updates `admission`. Returns true if the group may have added it.
-    mutating func recordAdmission(_ envelope: Envelope) -> Bool {
+    /// Inspects a message that this non-member can't handle yet, and updates `joinPoint`. Returns true if the group may have added it.
+    mutating func recordJoinPoint(_ envelope: Envelope) -> Bool {
         // Find a chosen slot that includes the sender's configuration. Each one starts a new ballot, so the slot before that will do.
         let slot: Slot? =
             switch envelope.message {
@@ -143,26 +149,26 @@ struct Bootstrap: Hashable, Sendable {
             default: nil
             }
         guard stage == .notMember, let slot, [identity.incarnation, .unknown].contains(envelope.to.incarnation) else { return false }
-        admission = Admission(configuration: envelope.configuration, slot: slot, sender: envelope.from.node)
+        joinPoint = JoinPoint(configuration: envelope.configuration, slot: slot, sender: envelope.from.node)
         return true
     }
 
     /// Records that the node has no replica of the group. Returns false if that was already known.
-    mutating func note(withoutReplica node: NodeID) -> Bool { withoutReplica.appendIfAbsent(node) }
-    mutating func forgetNodesWithoutReplica() { withoutReplica = [] }
+    mutating func record(nodesWithoutReplica node: NodeID) -> Bool { nodesWithoutReplica.appendIfAbsent(node) }
+    mutating func forgetNodesWithoutReplica() { nodesWithoutReplica = [] }
 
     /// Records a member's feature level. Levels of former members are dropped, since no later message would correct them.
     mutating func learnLevel(of node: NodeID, from message: Introduction) {
         let members = message.members.map(\.node)
         guard members.contains(node) else { return }
-        levels = levels.filter { members.contains($0.key) }
-        levels[node] = message.supportedLevel
+        levelsByMember = levelsByMember.filter { members.contains($0.key) }
+        levelsByMember[node] = message.supportedLevel
     }
 
     mutating func receive(_ message: Introduction, from sender: ReplicaIdentity, configuration: UInt64, _ output: inout Output) -> Action? {
         // Only replicas with the same origin bootstrap together. Once a group exists, its log or a snapshot brings what a replica lacks.
         if stage.isBeforeBootstrap, message.stage.isBeforeBootstrap, message.origin != origin {
-            if withOtherOrigin.appendIfAbsent(sender.node) { output.notices.append(.differsInOrigin(sender.node)) }
+            if nodesWithOtherOrigin.appendIfAbsent(sender.node) { output.notices.append(.peerHasOtherOrigin(sender.node)) }
             return nil
         }
         let own = message.members.first { $0.node == identity.node }
@@ -171,7 +177,7 @@ struct Bootstrap: Hashable, Sendable {
         case (.ready, .notMember):
             groupExists = true
             let isSuccessor = membership.genesis.contains { $0.node == sender.node && $0.memberID != sender.memberID }
-            if isSuccessor, lost.appendIfAbsent(sender.node) { return .advance }
+            if isSuccessor, lostFirstMembers.appendIfAbsent(sender.node) { return .advance }
         case (.bootstrapped, _), (.notMember, .bootstrapping), (.notMember, .ready), (.notMember, .notMember), (.ready, .bootstrapping):
             break
         case (.notMember, .bootstrapped):
@@ -187,23 +193,27 @@ struct Bootstrap: Hashable, Sendable {
             return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.ledgerLacksGroup(ofGroupOf: sender.node))
         case (.bootstrapping, .bootstrapping):
             guard firstMembers.contains(sender.node) else { return nil }
-            firstLevels.learn(from: message, of: sender)
+            firstMemberLevels.learn(from: message, of: sender)
             // The sender has a new incarnation, and another member may have stored its old one meanwhile. So hear from all members again.
-            if known.contains(where: { $0.node == sender.node && $0.memberID != sender.memberID }) {
-                known = [Configuration.Member(identity.memberID)]
+            if knownFirstMembers.contains(where: { $0.node == sender.node && $0.memberID != sender.memberID }) {
+                knownFirstMembers = [Configuration.Member(identity.memberID)]
             }
-            known = (known.filter { $0.node != sender.node } + [Configuration.Member(sender.memberID)]).sorted { $0.node < $1.node }
+            knownFirstMembers = (knownFirstMembers.filter { $0.node != sender.node } + [Configuration.Member(sender.memberID)]).sorted {
+                $0.node < $1.node
+            }
             return .advance
         case (.bootstrapping, .ready):
             guard own?.memberID == identity.memberID else { return .leave(.reported(by: sender.node, naming: own)) }
-            firstLevels.learn(from: message, of: sender)
-            if isFirstGroup, firstLevels.common(to: message.members) != nil { return .enter(.ready, genesis: message.members) }
+            firstMemberLevels.learn(from: message, of: sender)
+            if hasRuledOutExistingGroup, firstMemberLevels.commonLevel(to: message.members) != nil {
+                return .enter(.ready, genesis: message.members)
+            }
         case (.ready, .ready):
             guard message.members == membership.genesis else {
                 conflictingMember = sender.node
                 return nil
             }
-            _ = confirmed.appendIfAbsent(sender.node)
+            _ = confirmedNodes.appendIfAbsent(sender.node)
             return .advance
         }
         return nil

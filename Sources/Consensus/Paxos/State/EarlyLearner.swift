@@ -11,9 +11,9 @@ struct EarlyLearner: Hashable, Sendable {
         let upTo: Slot
     }
 
-    mutating func note(_ next: Mark) { if next.upTo > mark?.upTo ?? .none { mark = next } }
+    mutating func record(_ next: Mark) { if next.upTo > mark?.upTo ?? .none { mark = next } }
 
-    mutating func note(acknowledged slot: Slot, by memberID: MemberID) {
+    mutating func record(acknowledged slot: Slot, by memberID: MemberID) {
         guard slot > acknowledged(by: memberID) else { return }
         votes.removeAll { $0.memberID.node == memberID.node }
         votes.insert(Vote(memberID: memberID, upTo: slot), at: votes.firstIndex { $0.memberID.node > memberID.node } ?? votes.count)
@@ -26,7 +26,7 @@ struct EarlyLearner: Hashable, Sendable {
         var slots: [Slot] = []
         for member in configuration.members where member.isVoter {
             let slot = member.node == node ? own : member.node == mark.ballot.node ? mark.upTo : acknowledged(by: member.memberID)
-            if mark.holders.contains(member.node) { end = min(end, slot) }
+            if mark.leaseHolders.contains(member.node) { end = min(end, slot) }
             slots.append(slot)
         }
         return min(end, slots.sorted(by: >).dropFirst(configuration.quorum - 1).first ?? .none)

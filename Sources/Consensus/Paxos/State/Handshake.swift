@@ -17,7 +17,7 @@ struct Handshake: Hashable, Sendable {
     }
 
     /// Whether the handshake runs. The state explorer turns it off by using boots without a random number.
-    var isRequired: Bool { boot.hasNumber }
+    var isRequired: Bool { boot.hasRandomPart }
 
     /// Whether every peer has said what it remembers of this replica, or the wait has timed out.
     func hasFinished(with peers: Peers, at now: Instant) -> Bool { now >= timesOutAt || peers.haveAllAnswered }
@@ -37,8 +37,8 @@ struct Handshake: Hashable, Sendable {
     }
 
     private func hasStarted(as other: Boot) -> Bool {
-        if other.hasNumber { return starts.contains(other) }
+        if other.hasRandomPart { return starts.contains(other) }
         // A boot without a random number comes from release 0.1.0, so only the counts can be compared.
-        return other <= boot && !isRequired || starts.contains { !$0.hasNumber && other <= $0 }
+        return other <= boot && !isRequired || starts.contains { !$0.hasRandomPart && other <= $0 }
     }
 }

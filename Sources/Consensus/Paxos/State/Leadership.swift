@@ -5,22 +5,22 @@ struct Leadership: Hashable, Sendable {
     private(set) var since: Instant
     /// The first slot proposed under this ballot.
     let first: Slot
-    /// See `Recovery.ownEntry`.
-    let ownEntry: Slot?
+    /// See `Recovery.ownEntrySlot`.
+    let ownEntrySlot: Slot?
     /// The last slot proposed, and its stamp.
     private(set) var last: Slot
     private var lastStamp: Stamp
-    /// Whether the table has applied `ownEntry`. From then on the leader may answer reads.
+    /// Whether the table has applied `ownEntrySlot`. From then on the leader may answer reads.
     private(set) var isReady = false
     /// The last slot that a follower was allowed to learn early, and so may regard as chosen before this leader does.
     private(set) var markedUpTo: Slot = .none
     var followers: [Follower]
-    var leaseSpans = LeaseSpans()
-    private(set) var pauses = WritePauses()
+    var leaseDurations = LeaseDurations()
+    private(set) var writePauses = WritePauses()
     /// The follower for which writes are slowed.
-    private(set) var pacedFor: NodeID?
-    private(set) var nextHeartbeat: Instant
-    private(set) var lastHeartbeat: Instant
+    private(set) var followerCausingThrottle: NodeID?
+    private(set) var nextHeartbeatTime: Instant
+    private(set) var lastHeartbeatTime: Instant
     /// Since when heartbeats have offered quiescence. Nothing has been proposed since.
     private(set) var offersQuiescenceSince: Instant?
     private(set) var handover: PendingHandover?
@@ -35,27 +35,27 @@ struct Leadership: Hashable, Sendable {
     init(ballot: Ballot, first: Slot, recovery: Recovery, followers: [MemberID], _ settings: Settings, at now: Instant) {
         self.ballot = ballot
         self.first = first
-        ownEntry = recovery.ownEntry
+        ownEntrySlot = recovery.ownEntrySlot
         last = first.advanced(by: recovery.entries.count - 1)
         lastStamp = recovery.stamp
         since = now
-        nextHeartbeat = now
-        lastHeartbeat = now
-        handoverNotBefore = now + settings.handoverStableTime
+        nextHeartbeatTime = now
+        lastHeartbeatTime = now
+        handoverNotBefore = now + settings.stableTimeBeforeHandover
         self.followers = followers.map { Follower(memberID: $0, window: SendWindow(first: first, settings, at: now)) }
     }
 
-    var deadline: Instant { min(handover?.deadline ?? .distantFuture, min(nextHeartbeat, firstReadLeaseEnd)) }
+    var deadline: Instant { min(handover?.deadline ?? .distantFuture, min(nextHeartbeatTime, firstReadLeaseEnd)) }
 
     /// The followers that have read leases, ascending.
-    var holders: [NodeID] { followers.compactMap { $0.holder.holdsLease ? $0.node : nil } }
-    var hasHolders: Bool { followers.contains { $0.holder.holdsLease } }
-    var firstReadLeaseEnd: Instant { followers.reduce(.distantFuture) { min($0, $1.holder.endsAt ?? $0) } }
-    var acknowledgedByHolders: Slot { followers.reduce(last) { $1.holder.holdsLease ? min($0, $1.acknowledged) : $0 } }
-    var owesMarks: Bool { followers.contains { $0.awaitedMark != nil } }
+    var leaseHolders: [NodeID] { followers.compactMap { $0.readLeaseState.holdsLease ? $0.node : nil } }
+    var hasReadLeaseHolders: Bool { followers.contains { $0.readLeaseState.holdsLease } }
+    var firstReadLeaseEnd: Instant { followers.reduce(.distantFuture) { min($0, $1.readLeaseState.endsAt ?? $0) } }
+    var acknowledgedByLeaseHolders: Slot { followers.reduce(last) { $1.readLeaseState.holdsLease ? min($0, $1.acknowledged) : $0 } }
+    var hasUnsentMarks: Bool { followers.contains { $0.awaitedMark != nil } }
 
     /// The message for a successor, if this leader gives up its lease now.
-    var handoverMessage: Handover { Handover(ballot: ballot, holders: holders) }
+    var handoverMessage: Handover { Handover(ballot: ballot, leaseHolders: leaseHolders) }
 
     /// Whether the leader is ready and not handing over. Only then does it change members or settings.
     var isStable: Bool { isReady && handover == nil }
@@ -65,7 +65,7 @@ struct Leadership: Hashable, Sendable {
     func hasSentNoEntries(for span: TimeSpan, at now: Instant) -> Bool { followers.allSatisfy { now - $0.window.sentAt > span } }
 
     /// How long a follower has not replied, counted from `since` at the earliest.
-    func silence(of follower: Follower?, at now: Instant) -> TimeSpan { now - max(follower?.repliedAt ?? since, since) }
+    func timeSinceReply(of follower: Follower?, at now: Instant) -> TimeSpan { now - max(follower?.repliedAt ?? since, since) }
 
     /// The highest feature level that all members support. Nil while a member is silent, since it may come back with an older release.
     func levelSupportedByAll(at now: Instant, _ settings: Settings) -> FeatureLevel? {
@@ -82,9 +82,9 @@ struct Leadership: Hashable, Sendable {
         }
     }
 
-    mutating func awaitHolders(at now: Instant) {
-        for index in followers.indices where followers[index].holder.holdsLease {
-            followers[index].holder.expect(last, acknowledged: followers[index].acknowledged, at: now)
+    mutating func startTimingLeaseHolders(at now: Instant) {
+        for index in followers.indices where followers[index].readLeaseState.holdsLease {
+            followers[index].readLeaseState.startTimingAcknowledgement(last, acknowledged: followers[index].acknowledged, at: now)
         }
     }
 
@@ -93,28 +93,30 @@ struct Leadership: Hashable, Sendable {
         if followers[index].awaitedMark == slot { followers[index].awaitedMark = nil }
     }
 
-    mutating func recordApplied(upTo slot: Slot) { if let ownEntry, slot >= ownEntry { isReady = true } }
+    mutating func recordApplied(upTo slot: Slot) { if let ownEntrySlot, slot >= ownEntrySlot { isReady = true } }
     mutating func heartbeatSent(at now: Instant, next: Instant) {
-        lastHeartbeat = now
-        nextHeartbeat = next
+        lastHeartbeatTime = now
+        nextHeartbeatTime = next
     }
 
-    mutating func scheduleHeartbeatEarlier(to moment: Instant) { nextHeartbeat = min(nextHeartbeat, moment) }
+    mutating func scheduleHeartbeatEarlier(to moment: Instant) { nextHeartbeatTime = min(nextHeartbeatTime, moment) }
 
     /// Decides whether writes pause until the next heartbeat. Writes are not slowed for a follower with a slow or full disk.
     mutating func updateWritePauses(at now: Instant, _ settings: Settings) -> Notice? {
         let intact = followers.lazy.filter {
-            !$0.hasGoneSilent(at: now, settings) && $0.hasFreeSpace && $0.syncTime ?? .zero < DiskHealth.slowSync
+            !$0.hasGoneSilent(at: now, settings) && $0.hasFreeSpace && $0.syncTime ?? .zero < DiskHealth.slowSyncThreshold
         }
-        let slowest = intact.filter { $0.pace.share < 1 }.min { $0.pace.share < $1.pace.share }
-        pauses.advance(by: now - lastHeartbeat, share: slowest?.pace.share ?? 1)
-        return exchange(&pacedFor, with: slowest?.node) == slowest?.node ? nil : .slowsWrites(for: slowest?.node)
+        let slowest = intact.filter { $0.catchUpThrottle.writeTimeShare < 1 }.min {
+            $0.catchUpThrottle.writeTimeShare < $1.catchUpThrottle.writeTimeShare
+        }
+        writePauses.advance(by: now - lastHeartbeatTime, writeTimeShare: slowest?.catchUpThrottle.writeTimeShare ?? 1)
+        return exchange(&followerCausingThrottle, with: slowest?.node) == slowest?.node ? nil : .slowsWrites(for: slowest?.node)
     }
 
     /// Gives up the lease until a quorum answers a heartbeat sent from `moment` on.
     mutating func invalidateLease(before moment: Instant) {
         since = moment
-        for index in followers.indices { followers[index].forgetEcho() }
+        for index in followers.indices { followers[index].forgetLeaseGrant() }
     }
 
     mutating func beginHandover(to target: NodeID, deadline: Instant) { handover = PendingHandover(target: target, deadline: deadline) }

@@ -9,14 +9,14 @@ struct LeadershipBackoff: Hashable, Sendable {
 
     /// Records that this replica lost its leadership to a timeout. It is still running, so it was slow and not dead.
     mutating func recordTimeout(at now: Instant, _ settings: Settings) {
-        if settings.backsOff { timeouts.recordFailure(at: now) }
+        if settings.isBackoffEnabled { timeouts.recordFailure(at: now) }
     }
 
     /// Records a handover. Each one counts as a failure, since this replica hands over again only if leadership has come back to it.
     mutating func recordHandover(at now: Instant, _ settings: Settings) {
-        guard settings.backsOff else { return }
+        guard settings.isBackoffEnabled else { return }
         handovers.recordFailure(at: now)
-        nextHandoverAt = now + settings.handoverStableTime * 2 * handovers.value(at: now)
+        nextHandoverAt = now + settings.stableTimeBeforeHandover * 2 * handovers.value(at: now)
     }
 
     /// Resets the handover back-off. Earlier handovers are irrelevant once the preferred leader has restarted or changed.

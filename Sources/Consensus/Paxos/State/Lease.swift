@@ -1,14 +1,15 @@
 /// A lease that this replica has granted. Until it ends, this replica promises no ballot but the holder's (docs/internals/leases.md).
 struct LeaseGrant: Hashable, Sendable {
     /// This replica promises nothing before this moment. An earlier process may have granted a lease just before it ended.
-    private let guardedUntil: Instant
+    private let startupGuardEndsAt: Instant
     private var ballot = Ballot.zero
     private var until: Instant
 
     /// - Parameter earlierProcessesEndedBy: no earlier process can have granted a lease after this. A directory's first has no predecessor.
     ///   predecessor.
     init(boot: Boot, earlierProcessesEndedBy: Instant, settings: Settings) {
-        guardedUntil = boot.count > 1 ? earlierProcessesEndedBy + settings.grantSpan(for: settings.lease) : earlierProcessesEndedBy
+        startupGuardEndsAt =
+            boot.count > 1 ? earlierProcessesEndedBy + settings.grantDuration(for: settings.lease) : earlierProcessesEndedBy
         until = earlierProcessesEndedBy
     }
 
@@ -19,14 +20,14 @@ struct LeaseGrant: Hashable, Sendable {
     }
 
     func allows(_ message: Prepare, at now: Instant) -> Bool {
-        now >= guardedUntil && (now >= until || message.released == ballot)
+        now >= startupGuardEndsAt && (now >= until || message.releasedBallot == ballot)
     }
 
-    var endsAt: Instant { max(guardedUntil, until) }
+    var endsAt: Instant { max(startupGuardEndsAt, until) }
 }
 
 /// A follower's read lease under the ballot that it has promised (docs/internals/distance.md, "Read leases").
-struct HeldLease: Hashable, Sendable {
+struct HeldReadLease: Hashable, Sendable {
     /// This follower's clock reading in the first grant. Any message that echoes a later reading was sent under the same ballot.
     let since: Instant
     var endsAt: Instant
@@ -38,30 +39,30 @@ struct Freshness: Hashable, Sendable {
     /// The table includes all writes that were acknowledged before this time.
     private(set) var asOf: Instant?
     /// Answers to probes whose slots are not applied yet, ascending.
-    private var pending: [Answer] = []
+    private var pendingAnswers: [Answer] = []
     /// Probes before this time are ignored, since they predate a pause of the machine.
     let notBefore: Instant?
-    private static let pendingMax = 64
+    private static let pendingAnswersMax = 64
 
     private struct Answer: Hashable, Sendable {
         let probe: Instant
-        let needs: Slot
+        let requiredSlot: Slot
     }
 
     init(notBefore: Instant? = nil) { self.notBefore = notBefore }
 
-    mutating func note(probe: Instant, needs slot: Slot, appliedUpTo: Slot) {
+    mutating func record(probe: Instant, requiredSlot slot: Slot, appliedUpTo: Slot) {
         if let notBefore, probe < notBefore { return }
         // Drop older answers that need a higher slot. They come from an earlier leader, and that slot may never be chosen.
-        while let last = pending.last, last.needs > slot, last.probe <= probe { pending.removeLast() }
-        if pending.count < Self.pendingMax { pending.append(Answer(probe: probe, needs: slot)) }
+        while let last = pendingAnswers.last, last.requiredSlot > slot, last.probe <= probe { pendingAnswers.removeLast() }
+        if pendingAnswers.count < Self.pendingAnswersMax { pendingAnswers.append(Answer(probe: probe, requiredSlot: slot)) }
         recordApplied(upTo: appliedUpTo)
     }
 
     mutating func recordApplied(upTo slot: Slot) {
-        while let answer = pending.first, answer.needs <= slot {
+        while let answer = pendingAnswers.first, answer.requiredSlot <= slot {
             asOf = max(asOf ?? answer.probe, answer.probe)
-            pending.removeFirst()
+            pendingAnswers.removeFirst()
         }
     }
 }

@@ -7,10 +7,10 @@ struct Log: Hashable, Sendable {
     private(set) var start: Slot
     private var slots: Deque<Entry?> = []
     private(set) var byteCount = 0
-    /// The bytes of those entries that are long (`Settings.longEntryBytes`).
-    private(set) var longByteCount: Int = 0
+    /// The bytes of those entries that are long (`Settings.largeEntryBytesMin`).
+    private(set) var largeEntryByteCount: Int = 0
     /// The slots that hold a configuration or settings, ascending.
-    private(set) var changes: [Slot] = []
+    private(set) var reconfigurationSlots: [Slot] = []
 
     init(start: Slot) { self.start = start }
 
@@ -41,16 +41,17 @@ struct Log: Hashable, Sendable {
         adjustByteCounts(slots[index], times: -1)
         adjustByteCounts(entry, times: 1)
         slots[index] = entry
-        if !changes.isEmpty { changes.removeAll { $0 == slot } }
+        if !reconfigurationSlots.isEmpty { reconfigurationSlots.removeAll { $0 == slot } }
         switch entry.content {
-        case .configuration, .settings: changes.insert(slot, at: changes.firstIndex { $0 > slot } ?? changes.count)
+        case .configuration, .settings:
+            reconfigurationSlots.insert(slot, at: reconfigurationSlots.firstIndex { $0 > slot } ?? reconfigurationSlots.count)
         case .noOperation, .command: break
         }
     }
 
     mutating func dropFirst() {
         adjustByteCounts(slots.removeFirst(), times: -1)
-        if changes.first == start { changes.removeFirst() }
+        if reconfigurationSlots.first == start { reconfigurationSlots.removeFirst() }
         start = start.next
     }
 
@@ -76,6 +77,6 @@ struct Log: Hashable, Sendable {
     private mutating func adjustByteCounts(_ entry: Entry?, times factor: Int) {
         let bytes = entry?.byteCount ?? 0
         byteCount += factor * bytes
-        if bytes >= Settings.longEntryBytes { longByteCount += factor * bytes }
+        if bytes >= Settings.largeEntryBytesMin { largeEntryByteCount += factor * bytes }
     }
 }

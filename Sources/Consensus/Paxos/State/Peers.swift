@@ -36,7 +36,7 @@ struct Peers: Hashable, Sendable {
         include(nodes)
         for memory in memories {
             guard let index = index(of: memory.replica.node) else { continue }
-            setStart(memory.replica, at: index)
+            setIdentity(memory.replica, at: index)
             all[index].promised = memory.promised
         }
     }
@@ -63,7 +63,7 @@ struct Peers: Hashable, Sendable {
     mutating func include(_ configuration: Configuration) {
         if let newer = newerConfiguration, newer.number <= configuration.number { newerConfiguration = nil }
         include(configuration.members.map(\.node))
-        address((newerConfiguration ?? configuration).members)
+        switchToIncarnations((newerConfiguration ?? configuration).members)
     }
 
     mutating func include(newer configuration: Configuration) {
@@ -77,13 +77,13 @@ struct Peers: Hashable, Sendable {
         all.removeAll { !kept.contains($0.node) }
     }
 
-    mutating func note(newcomer replica: ReplicaIdentity, supporting level: FeatureLevel) {
+    mutating func record(newcomer replica: ReplicaIdentity, supporting level: FeatureLevel) {
         newcomers.removeAll { $0.memberID.node == replica.node }
         newcomers.append(Newcomer(memberID: replica.memberID, level: level))
         newcomers.sort { $0.memberID.node < $1.memberID.node }
     }
 
-    private mutating func address(_ members: [Configuration.Member]) {
+    private mutating func switchToIncarnations(_ members: [Configuration.Member]) {
         for member in members {
             newcomers.removeAll { $0.memberID == member.memberID }
             guard let index = index(of: member.node), all[index].incarnation != .unknown, all[index].incarnation != member.incarnation
@@ -95,27 +95,27 @@ struct Peers: Hashable, Sendable {
     // MARK: Starts
 
     /// Whether a message comes from the remembered boot. Among boots without a random number, the newest counts.
-    mutating func admit(_ sender: ReplicaIdentity) -> Bool {
+    mutating func acceptSenderBoot(_ sender: ReplicaIdentity) -> Bool {
         guard let index = index(of: sender.node) else { return false }
         let isSameIncarnation = all[index].incarnation == sender.incarnation
-        if sender.boot.hasNumber || all[index].boot.hasNumber { return isSameIncarnation && all[index].boot == sender.boot }
+        if sender.boot.hasRandomPart || all[index].boot.hasRandomPart { return isSameIncarnation && all[index].boot == sender.boot }
         if isSameIncarnation, sender.boot < all[index].boot { return false }
-        setStart(sender, at: index)
+        setIdentity(sender, at: index)
         return true
     }
 
     /// Returns what the ledger has to store before messages are addressed to this boot. Nil if it is being stored already.
-    mutating func beginStoring(_ replica: ReplicaIdentity) -> PeerMemory? {
+    mutating func beginStoringBoot(_ replica: ReplicaIdentity) -> PeerMemory? {
         guard let index = index(of: replica.node), all[index].pendingBoot != replica.boot else { return nil }
         all[index].pendingBoot = replica.boot
         return PeerMemory(replica: replica, promised: all[index].incarnation == replica.incarnation ? all[index].promised : .zero)
     }
 
     /// Switches to the peer's newly durable boot. Returns false if the peer has restarted or was replaced since the write was issued.
-    mutating func finishStoring(_ replica: ReplicaIdentity) -> Bool {
+    mutating func finishStoringBoot(_ replica: ReplicaIdentity) -> Bool {
         guard let index = index(of: replica.node), all[index].pendingBoot == replica.boot else { return false }
         all[index].pendingBoot = .unknown
-        setStart(replica, at: index)
+        setIdentity(replica, at: index)
         return true
     }
 
@@ -123,15 +123,15 @@ struct Peers: Hashable, Sendable {
 
     /// Records a promise to this member, and returns the record to store with it. Nil for a replaced incarnation, for a boot without a
     /// random number, and if a higher ballot is known.
-    mutating func note(promised ballot: Ballot, of memberID: MemberID) -> PeerMemory? {
+    mutating func record(promised ballot: Ballot, of memberID: MemberID) -> PeerMemory? {
         guard let index = index(of: memberID), ballot > all[index].promised else { return nil }
         all[index].promised = ballot
         let boot = all[index].pendingBoot == .unknown ? all[index].boot : all[index].pendingBoot
         let replica = ReplicaIdentity(node: memberID.node, incarnation: memberID.incarnation, boot: boot)
-        return boot.hasNumber ? PeerMemory(replica: replica, promised: ballot) : nil
+        return boot.hasRandomPart ? PeerMemory(replica: replica, promised: ballot) : nil
     }
 
-    mutating func note(_ message: Acknowledgement, of memberID: MemberID) {
+    mutating func record(_ message: Acknowledgement, of memberID: MemberID) {
         guard let index = index(of: memberID) else { return }
         let known = all[index].acknowledgement
         if (message.ballot, message.upTo) > (known.ballot, known.upTo) { all[index].acknowledgement = message }
@@ -142,7 +142,7 @@ struct Peers: Hashable, Sendable {
         all.firstIndex { $0.node == memberID.node && $0.incarnation == memberID.incarnation }
     }
 
-    private mutating func setStart(_ replica: ReplicaIdentity, at index: Int) {
+    private mutating func setIdentity(_ replica: ReplicaIdentity, at index: Int) {
         if all[index].incarnation != replica.incarnation {
             all[index].promised = .zero
             all[index].acknowledgement = .none

@@ -7,7 +7,7 @@ struct Recovery {
     private(set) var entries: [SlottedEntry] = []
     /// The slot of the leader's own entry. Nil if the reported values fill the window of α slots. Then this ballot recovers that window,
     /// and a later ballot the rest.
-    private(set) var ownEntry: Slot?
+    private(set) var ownEntrySlot: Slot?
     /// The stamp of the last entry.
     private(set) var stamp: Stamp
     private var next: Slot
@@ -27,8 +27,8 @@ struct Recovery {
             stamp = max(stamp, row.entry.stamp)
             append(row.entry.content)
         }
-        if recovered.last.map({ $0.slot < window }) ?? true { ownEntry = next }
-        while next <= ownEntry ?? window { append(.noOperation) }
+        if recovered.last.map({ $0.slot < window }) ?? true { ownEntrySlot = next }
+        while next <= ownEntrySlot ?? window { append(.noOperation) }
     }
 
     private mutating func append(_ content: Entry.Content) {

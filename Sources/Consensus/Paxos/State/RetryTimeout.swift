@@ -4,9 +4,9 @@ struct RetryTimeout: Hashable, Sendable {
     private let minimum: TimeSpan
     private let maximum: TimeSpan
     private(set) var span: TimeSpan
-    private var isRepeated = false
+    private var wasRequestResent = false
     /// The timeout derived from the last measured answer, without later back-off. Nil before the first answer.
-    private(set) var measured: TimeSpan?
+    private(set) var measuredTimeout: TimeSpan?
 
     init(minimum: TimeSpan, maximum: TimeSpan) {
         self.minimum = minimum
@@ -15,17 +15,17 @@ struct RetryTimeout: Hashable, Sendable {
     }
 
     /// Notes that no answer came in time, and that the request is sent again.
-    mutating func expired(_ step: TimeSpan) {
+    mutating func doubleAfterTimeout(_ step: TimeSpan) {
         span = min(max(span, step) * 2, maximum)
-        isRepeated = true
+        wasRequestResent = true
     }
 
     /// Adapts the timeout to an answer's round trip, unless the request was resent, which makes it ambiguous (Karn and Partridge, 1987).
-    mutating func answered(after time: TimeSpan) {
-        if !isRepeated {
+    mutating func recordAnswer(after time: TimeSpan) {
+        if !wasRequestResent {
             span = min(max(time * 4, minimum), maximum)
-            measured = span
+            measuredTimeout = span
         }
-        isRepeated = false
+        wasRequestResent = false
     }
 }

@@ -4,22 +4,22 @@ struct SendWindow: Hashable, Sendable {
     private(set) var acknowledged: Slot
     /// The next slot to send. Always above `acknowledged`.
     private var next: Slot
-    private(set) var flightBytes = 0
-    /// The limit on `flightBytes`. A retransmission lowers it, and each acknowledgement doubles it.
-    private var flightBytesMax: Int
+    private(set) var bytesInFlight = 0
+    /// The limit on `bytesInFlight`. A retransmission lowers it, and each acknowledgement doubles it.
+    private var bytesInFlightMax: Int
     private(set) var sentAt: Instant
     /// When the retransmission timer started: at the last acknowledgement, or when a message was sent with nothing else in flight.
-    private var oldestAt: Instant
+    private var retransmitTimerStartedAt: Instant
     private var timeout: RetryTimeout
     /// The highest slot ever sent.
     private var sentUpTo: Slot
     /// The slot whose round trip is being measured. It was sent only once, since an answer to a retransmitted slot is ambiguous.
-    private var timed: SlotTime?
+    private var roundTripSample: SlotTime?
     /// The value of `acknowledged` at the last reply to a heartbeat sent after all entries. The same value twice in a row means a loss.
-    private var seenAcknowledged: Slot?
+    private var acknowledgedAtLastHeartbeat: Slot?
     /// The last slot after which the follower reported a gap, and when the leader filled it.
-    private var filledGap: SlotTime?
-    private var streamed = StreamedMessages()
+    private var lastGapResend: SlotTime?
+    private var streamedMessages = StreamedMessages()
 
     private struct SlotTime: Hashable, Sendable {
         let slot: Slot
@@ -31,31 +31,31 @@ struct SendWindow: Hashable, Sendable {
         sentUpTo = first.previous
         next = first
         sentAt = now
-        oldestAt = now
-        flightBytesMax = settings.flightBytesMax
+        retransmitTimerStartedAt = now
+        bytesInFlightMax = settings.bytesInFlightMax
         timeout = RetryTimeout(minimum: .zero, maximum: settings.transferTimeout)
     }
 
     /// Prepares the window for sending. `start` is the first slot that the leader can send from memory.
     mutating func resume(from start: Slot, at now: Instant) {
         next = max(next, start)
-        if next == acknowledged.next { oldestAt = now }
+        if next == acknowledged.next { retransmitTimerStartedAt = now }
     }
 
     /// The next slot to send. Nil if everything up to `last` is sent, or the window is full.
     func nextSlot(through last: Slot, alpha: Int) -> Slot? {
-        next <= last && flightBytes < flightBytesMax && acknowledged.distance(to: next) <= alpha ? next : nil
+        next <= last && bytesInFlight < bytesInFlightMax && acknowledged.distance(to: next) <= alpha ? next : nil
     }
 
-    mutating func sent(_ entries: [Entry], _ settings: Settings, at now: Instant) {
+    mutating func recordSent(_ entries: [Entry], _ settings: Settings, at now: Instant) {
         let byteCount = entries.byteCount
-        if byteCount >= settings.streamBytesMin { streamed.sent(next...next.advanced(by: entries.count - 1)) }
+        if byteCount >= settings.streamedMessageBytesMin { streamedMessages.recordSent(next...next.advanced(by: entries.count - 1)) }
         next = next.advanced(by: entries.count)
         if next.previous > sentUpTo {
             sentUpTo = next.previous
-            timed = timed ?? SlotTime(slot: sentUpTo, sentAt: now)
+            roundTripSample = roundTripSample ?? SlotTime(slot: sentUpTo, sentAt: now)
         }
-        flightBytes += byteCount
+        bytesInFlight += byteCount
         sentAt = now
     }
 
@@ -63,75 +63,75 @@ struct SendWindow: Hashable, Sendable {
         guard slot > acknowledged else { return }
         var passed = acknowledged.next
         while passed <= slot, passed < next {
-            flightBytes -= log[passed]?.byteCount ?? 0
+            bytesInFlight -= log[passed]?.byteCount ?? 0
             passed = passed.next
         }
-        if let sample = timed, slot >= sample.slot {
-            timeout.answered(after: now - sample.sentAt)
-            timed = nil
+        if let sample = roundTripSample, slot >= sample.slot {
+            timeout.recordAnswer(after: now - sample.sentAt)
+            roundTripSample = nil
         }
-        oldestAt = now
-        flightBytesMax = min(flightBytesMax * 2, settings.flightBytesMax)
+        retransmitTimerStartedAt = now
+        bytesInFlightMax = min(bytesInFlightMax * 2, settings.bytesInFlightMax)
         acknowledged = slot
         next = max(next, slot.next)
-        flightBytes = next == slot.next ? 0 : max(0, flightBytes)
-        if streamed.isLossProven(byAcknowledgementUpTo: slot) { rewind(settings) } else { streamed.acknowledge(upTo: slot) }
+        bytesInFlight = next == slot.next ? 0 : max(0, bytesInFlight)
+        if streamedMessages.isLossProven(byAcknowledgementUpTo: slot) { rewind(settings) } else { streamedMessages.acknowledge(upTo: slot) }
     }
 
-    mutating func noteClosedStream() { streamed.noteClosedStream() }
+    mutating func recordClosedStream() { streamedMessages.recordClosedStream() }
 
     /// The chosen index that a heartbeat announces to this follower. A follower fetches announced slots that it lacks. So the index stops
     /// before messages that are still on the stream, provided that everything chosen has been sent and the leader could resend it.
-    func announcement(of chosenUpTo: Slot, in log: Log) -> Slot {
-        guard let first = streamed.firstSlot, chosenUpTo < next, log.start <= acknowledged.next else { return chosenUpTo }
+    func chosenIndexToAnnounce(of chosenUpTo: Slot, in log: Log) -> Slot {
+        guard let first = streamedMessages.firstSlot, chosenUpTo < next, log.start <= acknowledged.next else { return chosenUpTo }
         return min(chosenUpTo, max(acknowledged, first.previous))
     }
 
     /// Decides how much to send again for a follower that seems to lack the slot after `acknowledged`.
     mutating func planRepair(in log: Log, _ settings: Settings, at now: Instant) -> StreamedMessages.Repair {
-        streamed.planRepair(of: acknowledged.next, in: log, stall: now - oldestAt, settings)
+        streamedMessages.planRepair(of: acknowledged.next, in: log, stall: now - retransmitTimerStartedAt, settings)
     }
 
     /// Restarts the retransmission timer with a longer timeout, after a part of what is in flight was sent again.
     mutating func backOff(_ settings: Settings, at now: Instant) {
-        oldestAt = now
-        timeout.expired(settings.heartbeatInterval)
+        retransmitTimerStartedAt = now
+        timeout.doubleAfterTimeout(settings.heartbeatInterval)
     }
 
     /// Goes back to the last acknowledged slot, and shrinks the window to one message: the link may just be slow, and the other messages
     /// still in flight.
     mutating func rewind(_ settings: Settings) {
         next = acknowledged.next
-        timed = nil
-        streamed = StreamedMessages()
-        flightBytes = 0
-        flightBytesMax = min(settings.messageBytesMax, settings.flightBytesMax)
-        timeout.expired(settings.heartbeatInterval)
+        roundTripSample = nil
+        streamedMessages = StreamedMessages()
+        bytesInFlight = 0
+        bytesInFlightMax = min(settings.messageBytesMax, settings.bytesInFlightMax)
+        timeout.doubleAfterTimeout(settings.heartbeatInterval)
     }
 
     /// Returns true if a message seems lost: the follower has answered two heartbeats that were sent after the last `accept`, and has
     /// acknowledged nothing new within the timeout.
     mutating func detectLoss(heartbeatSentAt: Instant, at now: Instant) -> Bool {
         let isOutstanding = acknowledged.next < next && heartbeatSentAt > sentAt
-        let isRepeated = isOutstanding && seenAcknowledged == acknowledged
-        seenAcknowledged = isOutstanding && !isRepeated ? acknowledged : nil
-        return isRepeated && now - oldestAt >= timeout.span
+        let isRepeated = isOutstanding && acknowledgedAtLastHeartbeat == acknowledged
+        acknowledgedAtLastHeartbeat = isOutstanding && !isRepeated ? acknowledged : nil
+        return isRepeated && now - retransmitTimerStartedAt >= timeout.span
     }
 
     /// Whether to resend the entry after `acknowledged` now, for a reported gap. This is rate-limited for each slot, since each resent
     /// message causes another report.
-    mutating func fillsGap(entryBytes: Int, _ settings: Settings, at now: Instant) -> Bool {
+    mutating func tryBeginGapResend(entryBytes: Int, _ settings: Settings, at now: Instant) -> Bool {
         // With nothing in flight, the window itself sends the entry next.
         guard acknowledged.next < next else { return false }
         // A large entry travels by stream, where it may be overtaken but not lost. So wait as long as this link needs.
-        let isDatagram = entryBytes <= settings.shortMessageBytesMax
-        let wait = max(isDatagram ? .zero : timeout.measured ?? .zero, settings.peerTimeout)
-        if let filledGap, filledGap.slot >= acknowledged {
-            guard now - filledGap.sentAt >= wait else { return false }
+        let isDatagram = entryBytes <= settings.datagramBytesMax
+        let wait = max(isDatagram ? .zero : timeout.measuredTimeout ?? .zero, settings.peerTimeout)
+        if let lastGapResend, lastGapResend.slot >= acknowledged {
+            guard now - lastGapResend.sentAt >= wait else { return false }
         } else if !isDatagram {
-            guard now - oldestAt >= min(timeout.span, wait) else { return false }
+            guard now - retransmitTimerStartedAt >= min(timeout.span, wait) else { return false }
         }
-        filledGap = SlotTime(slot: acknowledged, sentAt: now)
+        lastGapResend = SlotTime(slot: acknowledged, sentAt: now)
         return true
     }
 }

@@ -14,23 +14,23 @@ struct StreamedMessages: Hashable, Sendable {
         case assumeLoss
     }
 
-    /// A probe may have at most 1/`probeFraction` of its message's bytes.
-    private static let probeFraction = 4
+    /// A probe may have at most 1/`probeSizeDivisor` of its message's bytes.
+    private static let probeSizeDivisor = 4
 
     /// The slots of each message, ascending.
     private var messages: [ClosedRange<Slot>] = []
     private var probeEnd: Slot?
     /// Whether the stream has closed, and no message that was sent since then has been acknowledged.
-    private var isBroken = false
+    private var isStreamBroken = false
 
     /// The first slot of the oldest message. Nil if no message is known to be on a working stream.
-    var firstSlot: Slot? { isBroken ? nil : messages.first?.lowerBound }
+    var firstSlot: Slot? { isStreamBroken ? nil : messages.first?.lowerBound }
 
-    mutating func sent(_ slots: ClosedRange<Slot>) { messages.append(slots) }
+    mutating func recordSent(_ slots: ClosedRange<Slot>) { messages.append(slots) }
 
-    mutating func noteClosedStream() {
+    mutating func recordClosedStream() {
         self = StreamedMessages()
-        isBroken = true
+        isStreamBroken = true
     }
 
     /// Whether an acknowledgement up to `slot` shows that a probe has arrived without its message.
@@ -39,23 +39,23 @@ struct StreamedMessages: Hashable, Sendable {
     mutating func acknowledge(upTo slot: Slot) {
         let arrivedCount = messages.prefix { $0.upperBound <= slot }.count
         messages.removeFirst(arrivedCount)
-        if arrivedCount > 0 { isBroken = false }
+        if arrivedCount > 0 { isStreamBroken = false }
         if let end = probeEnd, end <= slot { probeEnd = nil }
     }
 
     /// - Parameter stall: how long the follower has acknowledged nothing new.
     mutating func planRepair(of missing: Slot, in log: Log, stall: TimeSpan, _ settings: Settings) -> Repair {
-        guard !isBroken, let oldest = messages.first, log[missing] != nil else { return .assumeLoss }
+        guard !isStreamBroken, let oldest = messages.first, log[missing] != nil else { return .assumeLoss }
         guard oldest.contains(missing) else { return .resend(through: oldest.lowerBound.previous) }
         let entries = log.entries(from: missing, through: oldest.upperBound, byteLimit: settings.messageBytesMax)
         // A probe sent by datagram could overtake its message, so add entries until the probe is too long for a datagram.
         var probeCount = 0
         var probeBytes = 0
-        for entry in entries where probeBytes < settings.streamBytesMin {
+        for entry in entries where probeBytes < settings.streamedMessageBytesMin {
             probeCount += 1
             probeBytes += entry.byteCount
         }
-        guard probeBytes * Self.probeFraction <= entries.byteCount else {
+        guard probeBytes * Self.probeSizeDivisor <= entries.byteCount else {
             return stall < settings.transitTimeMax(byteCount: entries.byteCount) ? .wait : .assumeLoss
         }
         let end = missing.advanced(by: probeCount - 1)

@@ -99,10 +99,10 @@ package struct Boot: RawRepresentable, Hashable, Comparable, Sendable, CustomStr
     /// Not known yet.
     package static let unknown = Boot(rawValue: 0)
 
-    package var hasNumber: Bool { rawValue >> 32 != 0 }
-    package var count: UInt64 { hasNumber ? rawValue >> 32 : rawValue }
+    package var hasRandomPart: Bool { rawValue >> 32 != 0 }
+    package var count: UInt64 { hasRandomPart ? rawValue >> 32 : rawValue }
     /// The random half, or 0 if this boot has none.
-    package var number: UInt32 { hasNumber ? UInt32(truncatingIfNeeded: rawValue) : 0 }
+    package var number: UInt32 { hasRandomPart ? UInt32(truncatingIfNeeded: rawValue) : 0 }
 
     package static func < (left: Boot, right: Boot) -> Bool { left.rawValue < right.rawValue }
 

@@ -2,16 +2,16 @@
 /// messages all contain the incarnation, so they can't disagree on which members are witnesses (ADR 17).
 extension Incarnation {
     /// The upper half of a witness's incarnation: "witn". Part of the disk and wire formats.
-    private static let witnessMark: UInt64 = 0x7769_746E
+    private static let witnessTag: UInt64 = 0x7769_746E
 
     /// The incarnation of a new directory.
     package init(random: UInt64, isWitness: Bool) {
         let lower = random & 0xFFFF_FFFF
-        let unmarked = random >> 32 == Self.witnessMark ? lower : random
-        self.init(rawValue: isWitness ? Self.witnessMark << 32 | lower : max(unmarked, 1))
+        let unmarked = random >> 32 == Self.witnessTag ? lower : random
+        self.init(rawValue: isWitness ? Self.witnessTag << 32 | lower : max(unmarked, 1))
     }
 
-    package var isWitness: Bool { rawValue >> 32 == Self.witnessMark }
+    package var isWitness: Bool { rawValue >> 32 == Self.witnessTag }
 }
 
 extension Configuration.Member {

@@ -8,13 +8,13 @@ struct ApplyHistory {
         let takenAt: Instant
     }
 
-    private static let interval = TimeSpan.milliseconds(1000)
+    private static let samplingInterval = TimeSpan.milliseconds(1000)
 
     /// The samples, oldest first. Older ones are thinned out, so that a year takes about 150.
     private var samples: [Sample] = []
 
     mutating func record(appliedUpTo slot: Slot, at now: Instant) {
-        if let last = samples.last, slot <= last.slot || now - last.takenAt < Self.interval { return }
+        if let last = samples.last, slot <= last.slot || now - last.takenAt < Self.samplingInterval { return }
         samples.append(Sample(slot: slot, takenAt: now))
         for index in samples.indices.dropFirst().dropLast().reversed() {
             let newer = samples[index + 1].takenAt

@@ -64,7 +64,7 @@ final class OperatorTasks {
             completion(refusalIfCannotMoveKeys ?? senders.startTransfer(link))
             changeReporting.turnReportingOnOrOff()
         case .cancelSplit(let receiver):
-            if let refusal = refusalIfCannotMoveKeys { completion(refusal) } else { senders.callOffSplit(receiver, completion: completion) }
+            if let refusal = refusalIfCannotMoveKeys { completion(refusal) } else { senders.cancelSplit(receiver, completion: completion) }
         case .decideTransaction(let id, let commits): transactionRecovery.forceCommitOrAbort(id, commits: commits, completion: completion)
         }
     }

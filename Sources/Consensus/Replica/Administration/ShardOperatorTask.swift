@@ -35,11 +35,11 @@ package enum AdministrationReply: Hashable, Sendable {
         self =
             switch refusal {
             case .doesNotLead: .busy("this node has just begun to lead, or is handing over; try again")
-            case .isNotOtherMember: .error("the node that leads can't be replaced, nor one that is in no configuration")
+            case .isLeaderOrNotMember: .error("the node that leads can't be replaced, nor one that is in no configuration")
             case .hasNoNewcomer:
                 .error(
                     "no new directory of that node has been heard of: start it with an empty one first, and see that it reaches its peers")
-            case .mayBeAlive: .busy("the member that would be replaced may be alive: it has to be silent for a while; try again")
+            case .memberMayBeAlive: .busy("the member that would be replaced may be alive: it has to be silent for a while; try again")
             case .isTooOld(let level):
                 .error(
                     "that node runs a release that does not know this group's feature level \(level): upgrade it to \(level.release) first")

@@ -81,7 +81,7 @@ package struct ShardReport: Hashable, Sendable {
     /// How long each follower has lacked a slot that this leader has applied. Followers that have not answered this leader are missing.
     package let followerLagTimes: [NodeID: TimeSpan]
     package let featureLevel: FeatureLevel
-    package let paxosAlphaWindow: Int
+    package let slotWindowSize: Int
     /// The progress of this leader's moves of keys to other shards.
     package let keyMoves: [KeyMoveProgress]
     package let overdueTransactions: [OverdueTransaction]
@@ -113,7 +113,7 @@ package struct ShardReport: Hashable, Sendable {
         promisedBallot = group.promised
         incarnation = group.identity.incarnation
         bootID = group.identity.boot
-        peerThatDetectedRollback = group.olderCopyReporter
+        peerThatDetectedRollback = group.rollbackReporter
         chosenUpTo = group.chosenUpTo
         lastPossiblyChosenSlot = group.horizon
         appliedUpTo = group.appliedUpTo
@@ -128,25 +128,25 @@ package struct ShardReport: Hashable, Sendable {
         membersAwaitedForBootstrap = group.awaitedMembers
         bootstrapBlocker = group.bootstrapBlocker
         electionCountIfUnstable = replica.recentElections.countIfUnstable(at: now)
-        timeoutBackoffFactor = max(replica.leases.timeoutBackoffFactor, group.ownBackoff(at: now))
+        timeoutBackoffFactor = max(replica.leases.timeoutBackoffFactor, group.ownBackoffFactor(at: now))
         timeUntilLeaderHandover = group.handoverDelay(at: now)
-        followerCausingWriteThrottle = group.slowsWritesFor
+        followerCausingWriteThrottle = group.followerCausingThrottle
         holdsLeaderLease = group.leaseHolds(at: now)
         holdsReadLease = replica.isReadLeaseHolder && group.readStatus.leaseHolds(at: now)
-        readLeaseHolders = group.holders
+        readLeaseHolders = group.leaseHolders
         isQuiescent = replica.status.isQuiescent
         isHandingOverLeadership = group.isHandingOver
-        isRemovedFromGroup = group.isDispensable
+        isRemovedFromGroup = group.isRemovedFromGroup
         tableStaleness = group.staleness(at: now)
         logCompactedUpTo = replica.log.compactedUpTo
         hasFreeDiskSpace = replica.log.hasFreeDiskSpace
         syncDurationIfDiskIsSlow = group.isBootstrapped ? group.slowSyncTime : nil
         ledgerStallDuration = group.ledgerStall(at: now)
-        let isAwaiting = group.awaitsSnapshot != nil
+        let isAwaiting = group.snapshotNeeded != nil
         snapshotFetchProgress = snapshots.fetchProgress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
         // Report no stall of the table while it replays the log after a start, or while a snapshot is fetched and installed. Both normally
         // take long for a large table.
-        let isServing = replica.status.isRolledForward && snapshotFetchProgress == nil
+        let isServing = replica.status.hasReplayedLog && snapshotFetchProgress == nil
         let busyTime = now - min(group.tableBusySince ?? now, replica.reads.queue.tableBusySince ?? now)
         tableStallDuration = isServing && busyTime >= Self.tableStallThreshold ? busyTime : nil
         newestSnapshot = snapshots.newestSnapshot
@@ -159,7 +159,7 @@ package struct ShardReport: Hashable, Sendable {
             times[peer.node] = history.timeAhead(of: replica.status.isQuiescent ? peer.acknowledged : peer.appliedUpTo, at: now)
         }
         featureLevel = group.level
-        paxosAlphaWindow = group.settings.alpha
+        slotWindowSize = group.settings.alpha
     }
 }
 

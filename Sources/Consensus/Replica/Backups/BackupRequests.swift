@@ -9,7 +9,7 @@ final class BackupRequests {
     /// The limit on pending requests. It applies separately to reads of the log and to queries for its end.
     private static let pendingRequestsPerKindMax: Int = 8
     /// The node ID under which this type reads. No real node has it, so its query IDs never collide with a client's.
-    private static let pseudoNodeIDForReads = NodeID(rawValue: 0)
+    private static let backupReaderNodeID = NodeID(rawValue: 0)
 
     private let shardName: String
     private let replica: Replica
@@ -109,7 +109,7 @@ final class BackupRequests {
     private func findLogEnd(completion: @escaping (AdministrationReply) -> Void) {
         guard logEndQueryCompletions.count < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
         lastRequestToken += 1
-        let id = QueryID(node: Self.pseudoNodeIDForReads, requestToken: lastRequestToken)
+        let id = QueryID(node: Self.backupReaderNodeID, requestToken: lastRequestToken)
         logEndQueryCompletions[id] = completion
         replica.reads.start(.transfers, for: id)
     }
@@ -133,7 +133,7 @@ final class BackupRequests {
         guard logReadsInFlight < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
         logHolds.retainLog(from: slot, at: replica.timing.now)
         // Return only entries that have been passed to the table. Beyond those, the ledger may still have a value that was not chosen.
-        let last = replica.group.handedUpTo
+        let last = replica.group.queuedForApplyUpTo
         guard slot <= last else { return completion(.encodedResult(LogPage([], lastAvailableSlot: last).bytes)) }
         let gone: AdministrationReply = .error("this node's log of \(shardName) does not have slot \(slot) any more: ask another node")
         logReadsInFlight += 1

@@ -13,7 +13,7 @@ final class BlockedClients {
 
     /// Unowned to avoid a cycle: the replica retains the completions of `readLocalTable`, which retain this object.
     private unowned let replica: Replica
-    private let messageTransport: Loopback
+    private let messageTransport: ServiceMessageRouter
     private let readLocalTable: (Query, @escaping (Outcome?) -> Void) -> Void
 
     private var queues = WaiterQueues()
@@ -23,7 +23,9 @@ final class BlockedClients {
     private var elementCheckRetryAt: Instant?
     private var isElementCheckInFlight = false
 
-    init(_ replica: Replica, messageTransport: Loopback, readLocalTable: @escaping (Query, @escaping (Outcome?) -> Void) -> Void) {
+    init(
+        _ replica: Replica, messageTransport: ServiceMessageRouter, readLocalTable: @escaping (Query, @escaping (Outcome?) -> Void) -> Void
+    ) {
         self.replica = replica
         self.messageTransport = messageTransport
         self.readLocalTable = readLocalTable
@@ -154,7 +156,7 @@ final class BlockedClients {
     private func wakeClients(waitingFor questions: [AwaitElements], _ answers: AvailableElementCounts) {
         // First wake all clients that will get an error, or that only read a stream. They take no element from the others, so they need no
         // reservation.
-        for question in questions where answers[question] == .some(nil) || !question.takesElement && answers[question] != 0 {
+        for question in questions where answers[question] == .some(nil) || !question.consumesElement && answers[question] != 0 {
             for waiter in queues.waiters(waitingFor: question) { answer(waiter, isWoken: true) }
         }
         func hasElement(_ question: AwaitElements) -> Bool { (answers[question] ?? 0) ?? 0 > reservations.count(of: question.keys[0]) }

@@ -47,7 +47,7 @@ struct WaiterQueues {
     private var queuesByWakeCondition: [AwaitElements: Queue] = [:]
     /// For each key, the wake conditions on it, each with the serial number of its queue. Sorting by these numbers makes the order of
     /// checks deterministic.
-    private var queueCreationOrderByKey: [Key: [AwaitElements: Int]] = [:]
+    private var queueNumbersByKey: [Key: [AwaitElements: Int]] = [:]
     private var createdQueueCount: Int = 0
     private var waitersByClient: [Waiter.ClientID: [Waiter]] = [:]
     /// All waiters, ascending by `expiresAt`. One that has been removed stays here until it reaches the front.
@@ -69,7 +69,7 @@ struct WaiterQueues {
         for question in waiter.wakeConditions {
             if queuesByWakeCondition[question] == nil {
                 createdQueueCount += 1
-                queueCreationOrderByKey[question.keys[0], default: [:]][question] = createdQueueCount
+                queueNumbersByKey[question.keys[0], default: [:]][question] = createdQueueCount
             }
             let index = Self.insertionIndex(of: waiter.client.blockedAtMicroseconds, in: queuesByWakeCondition[question]?.waiters ?? [])
             queuesByWakeCondition[question, default: Queue()].waiters.insert(waiter, at: index)
@@ -89,8 +89,8 @@ struct WaiterQueues {
             queuesByWakeCondition[question]?.waiters.remove(at: index)
             guard queuesByWakeCondition[question]?.waiters.isEmpty == true else { continue }
             queuesByWakeCondition[question] = nil
-            queueCreationOrderByKey[question.keys[0]]?[question] = nil
-            if queueCreationOrderByKey[question.keys[0]]?.isEmpty == true { queueCreationOrderByKey[question.keys[0]] = nil }
+            queueNumbersByKey[question.keys[0]]?[question] = nil
+            if queueNumbersByKey[question.keys[0]]?.isEmpty == true { queueNumbersByKey[question.keys[0]] = nil }
         }
     }
 
@@ -112,7 +112,7 @@ struct WaiterQueues {
     // MARK: Scheduling checks for available elements
 
     mutating func scheduleElementCheck(key: Key) {
-        guard let questions = queueCreationOrderByKey[key] else { return }
+        guard let questions = queueNumbersByKey[key] else { return }
         for (question, _) in questions.sorted(by: { $0.value < $1.value }) { scheduleElementCheck(question) }
     }
 

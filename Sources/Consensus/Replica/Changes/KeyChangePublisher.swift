@@ -20,7 +20,7 @@ final class KeyChangePublisher {
     private let replica: Replica
     private let stalenessBound: TimeSpan
     private let table: any TablePort
-    private let loopback: Loopback
+    private let messageTransport: ServiceMessageRouter
     /// The subscribed nodes. `number` is the sequence number of the last message to the node, which lets it detect a lost message. The
     /// subscription ends at `until`.
     private var subscribers: [NodeID: (number: UInt64, until: Instant)] = [:]
@@ -29,11 +29,11 @@ final class KeyChangePublisher {
     /// subscribed node relies on this table's changes.
     private var clientCacheDeadline: ClientCacheDeadline?
 
-    init(_ replica: Replica, stalenessMax: TimeSpan, table: any TablePort, loopback: Loopback) {
+    init(_ replica: Replica, stalenessMax: TimeSpan, table: any TablePort, messageTransport: ServiceMessageRouter) {
         self.replica = replica
         stalenessBound = max(stalenessMax, Self.stalenessBoundFloor)
         self.table = table
-        self.loopback = loopback
+        self.messageTransport = messageTransport
     }
 
     func updateTableChangeReporting(isNeededLocally: Bool) {
@@ -73,14 +73,14 @@ final class KeyChangePublisher {
     /// Confirms a subscription with an empty message. A stale replica sends none, so that the subscriber moves on to another replica.
     func confirmSubscription(of node: NodeID) {
         guard let age = tableStaleness(at: replica.timing.now), age <= stalenessBound else { return }
-        if let number = subscribers[node]?.number { loopback.send(.changes(number: number, KeyChanges()), to: node) }
+        if let number = subscribers[node]?.number { messageTransport.send(.changes(number: number, KeyChanges()), to: node) }
     }
 
     func publish(_ changes: KeyChanges?, at now: Instant) {
         subscribers = subscribers.filter { $0.value.until > now }
         for node in subscribers.keys.sorted() {
             subscribers[node]?.number &+= 1
-            loopback.send(.changes(number: subscribers[node]?.number ?? 0, changes), to: node)
+            messageTransport.send(.changes(number: subscribers[node]?.number ?? 0, changes), to: node)
         }
     }
 }

@@ -18,7 +18,7 @@ package struct GroupClock {
     var totalClockSetback: ClockOffset = .zero
     /// The nodes whose last wall clock reading came with a Paxos promise. Such a reading is less reliable than one from a heartbeat reply,
     /// since a promise may have been delayed for a long time.
-    private var nodesLastSampledViaPromise: Set<NodeID> = []
+    private var nodesWithReadingFromPromise: Set<NodeID> = []
     /// A leader that has to set this clock for the first time waits for more wall clock readings if the first ones disagree. At this
     /// deadline it uses those that it has.
     private var wallClockAgreementDeadline: Instant?
@@ -78,9 +78,9 @@ package struct GroupClock {
         wallClockOffsetsFromMonotonic[node] = Self.offsetFromMonotonicClock(of: wallClock, at: now)
         wallClockLastHeardAt[node] = now
         if inPromise {
-            nodesLastSampledViaPromise.insert(node)
-        } else if !nodesLastSampledViaPromise.isEmpty {
-            nodesLastSampledViaPromise.remove(node)
+            nodesWithReadingFromPromise.insert(node)
+        } else if !nodesWithReadingFromPromise.isEmpty {
+            nodesWithReadingFromPromise.remove(node)
         }
     }
 
@@ -100,7 +100,7 @@ package struct GroupClock {
 
     /// Slews the leader's clock slightly towards the latest time that a quorum's wall clocks have reached. If the clock is not set yet, it
     /// is set to that time.
-    package mutating func slewTowardsWallClocks(of electorate: TableHashVoters, at now: Instant) {
+    package mutating func slewTowardsWallClocks(of electorate: VoterSet, at now: Instant) {
         let sinceLast = now - lastAdjustedAt
         lastAdjustedAt = now
         let leads = electorate.voters.compactMap(targetOffset).sorted(by: >)
@@ -117,7 +117,8 @@ package struct GroupClock {
                 // First wait for a quorum's heartbeat replies, whose readings are fresh. That costs nothing, since a leader without those
                 // replies could not get anything chosen either.
                 guard
-                    electorate.voters.count(where: { wallClockOffsetsFromMonotonic[$0] != nil && !nodesLastSampledViaPromise.contains($0) })
+                    electorate.voters.count(where: { wallClockOffsetsFromMonotonic[$0] != nil && !nodesWithReadingFromPromise.contains($0) }
+                    )
                         >= electorate.quorumSize
                 else {
                     return
@@ -146,7 +147,7 @@ package struct GroupClock {
     }
 
     /// The current time according to the voters' wall clocks, if a quorum of them agree within `quorumWallTimeTolerance`.
-    func quorumWallTime(of electorate: TableHashVoters, at now: Instant) -> QuorumWallTime {
+    func quorumWallTime(of electorate: VoterSet, at now: Instant) -> QuorumWallTime {
         let recent: [NodeID] = electorate.voters.filter { node in
             wallClockLastHeardAt[node].map { now - $0 <= Self.quorumWallTimeTolerance } ?? false
         }

@@ -16,7 +16,7 @@ final class KeyExpiry {
         case rateLimited
         /// An extra search that keeps deletion ahead of the writes that set TTLs. It finds only as many expired keys as those writes call
         /// for (`KeyRemovalCost`), and does not wait for earlier deletions.
-        case extraToOffsetTTLWrites
+        case keepUpWithTTLWrites
     }
 
     /// The leader's expiry state, which starts afresh with each ballot.
@@ -31,10 +31,10 @@ final class KeyExpiry {
         var removalsLagBehindTTLWrites: Bool = false
         /// The voters whose wall clocks steer the group clock. This and `roundTripIfQuorumIsDistant` are refreshed each time that clock is
         /// slewed.
-        var clockVoters: TableHashVoters?
+        var clockVoters: VoterSet?
         var roundTripIfQuorumIsDistant: TimeSpan?
         /// The group clock's time as of which the last search has looked for expired keys.
-        var lastSearchGroupClockTime: UInt64 = 0
+        var lastSearchTime: UInt64 = 0
         /// Whether the next search has to report all expired keys. Normally the table leaves out those that it has already reported.
         var mustSearchAllKeysAgain: Bool = true
         /// One flag for each proposed entry that removes expired keys and is not applied yet, oldest first. It is true for the last entry
@@ -45,9 +45,9 @@ final class KeyExpiry {
 
     /// A search for expired keys is in flight until the entries that delete its keys are applied. This is the limit on such searches while
     /// no client is active. With active clients and a nearby quorum the limit is 1, so that their commands run between the deletions.
-    private static let searchLimitWhileClientsIdle: Int = 8
+    private static let searchesInFlightWhileIdleMax: Int = 8
     /// If the round trip to the quorum is long, the limit on searches in flight is that round trip divided by this.
-    private static let pipelinedSearchSpacing: TimeSpan = .milliseconds(5)
+    private static let roundTripPerSearchInFlight: TimeSpan = .milliseconds(5)
     private static let searchLimitForDistantQuorum: Int = 32
     private static let clientIdleThreshold: TimeSpan = .milliseconds(50)
 
@@ -60,7 +60,7 @@ final class KeyExpiry {
     private var clock = GroupClock()
     private var leaderState = LeaderExpiryState()
     private var lastClientRequestAt: Instant = .zero
-    private var hasWarnedOfClockAheadOfWall: Bool = false
+    private var hasWarnedOfClockSkew: Bool = false
     var onProblem: (ShardProblem) -> Void = { _ in }
 
     init(node: NodeID, limits: ShardLimits, proposals: ProposalQueue, table: any TablePort, timing: any TimingPort, readLease: ReadLease) {
@@ -83,11 +83,11 @@ final class KeyExpiry {
     var totalClockSetback: ClockOffset { clock.totalClockSetback }
 
     /// The time by which keys expire: the group clock's time, less the total by which `DECREE RESETCLOCK` has set it back.
-    var groupTimeMinusSetback: UInt64? { groupClockTime.map(clock.totalClockSetback.shardTime) }
+    var expiryClockTime: UInt64? { groupClockTime.map(clock.totalClockSetback.shardTime) }
 
     /// How far the time by which keys expire is ahead of this node's wall clock.
     var millisecondsAheadOfWallClock: Int64? {
-        groupTimeMinusSetback.map { Int64(clamping: $0) - Int64(clamping: timing.wallClockStamp.rawValue) }
+        expiryClockTime.map { Int64(clamping: $0) - Int64(clamping: timing.wallClockStamp.rawValue) }
     }
 
     private func quorumWallTime() -> GroupClock.QuorumWallTime {
@@ -96,11 +96,11 @@ final class KeyExpiry {
     }
 
     private func warnIfAheadOfWallClocks() {
-        guard let groupTimeMinusSetback, case .agreed(let wall) = quorumWallTime() else { return }
-        let lead = Int64(clamping: groupTimeMinusSetback) - Int64(clamping: wall)
-        if lead < ClockReset.toleratedMilliseconds / 2 { hasWarnedOfClockAheadOfWall = false }
-        guard lead > ClockReset.toleratedMilliseconds, !hasWarnedOfClockAheadOfWall else { return }
-        hasWarnedOfClockAheadOfWall = true
+        guard let expiryClockTime, case .agreed(let wall) = quorumWallTime() else { return }
+        let lead = Int64(clamping: expiryClockTime) - Int64(clamping: wall)
+        if lead < ClockReset.toleratedLeadMilliseconds / 2 { hasWarnedOfClockSkew = false }
+        guard lead > ClockReset.toleratedLeadMilliseconds, !hasWarnedOfClockSkew else { return }
+        hasWarnedOfClockSkew = true
         onProblem(.expiryClockAheadOfWallClocks(milliseconds: lead))
     }
 
@@ -143,20 +143,20 @@ final class KeyExpiry {
     private var mayStartRateLimitedSearch: Bool {
         guard leaderState.rateLimitedSearchesInFlight > 0 else { return true }
         let nearCount: Int =
-            timing.now - max(lastClientRequestAt, readLease.lastUsedAt) < Self.clientIdleThreshold ? 1 : Self.searchLimitWhileClientsIdle
+            timing.now - max(lastClientRequestAt, readLease.lastUsedAt) < Self.clientIdleThreshold ? 1 : Self.searchesInFlightWhileIdleMax
         if leaderState.rateLimitedSearchesInFlight < nearCount { return true }
         // Allow more searches only if the round trip to the quorum is long, and no proposal is queued. Otherwise their delete entries would
         // only pile up in the proposal queue.
         guard let roundTrip = leaderState.roundTripIfQuorumIsDistant, proposals.count == 0 else { return false }
         return leaderState.rateLimitedSearchesInFlight
-            < min(Int(roundTrip.nanoseconds / Self.pipelinedSearchSpacing.nanoseconds), Self.searchLimitForDistantQuorum)
+            < min(Int(roundTrip.nanoseconds / Self.roundTripPerSearchInFlight.nanoseconds), Self.searchLimitForDistantQuorum)
     }
 
     /// Does the leader's periodic work when it is due: slews the group clock towards the quorum's wall clocks, and asks the table for
     /// expired keys.
     func tick(
         under ballot: Ballot, roundTripIfDistant farRoundTrip: @autoclosure () -> TimeSpan?,
-        electorate: () -> TableHashVoters?
+        electorate: () -> VoterSet?
     ) {
         let isNew = leaderState.ballot != ballot
         if isNew { leaderState = LeaderExpiryState(ballot: ballot) }
@@ -175,12 +175,12 @@ final class KeyExpiry {
             warnIfAheadOfWallClocks()
         }
         guard let time = clock.unixMilliseconds(at: now), let dueAt = nextSearchDueTime, dueAt <= time else { return }
-        let search: ExpiredKeySearch = mayStartRateLimitedSearch ? .rateLimited : .extraToOffsetTTLWrites
+        let search: ExpiredKeySearch = mayStartRateLimitedSearch ? .rateLimited : .keepUpWithTTLWrites
         table.findExpiredKeys(
-            at: time, includingReported: leaderState.mustSearchAllKeysAgain, onlyToOffsetTTLWrites: search == .extraToOffsetTTLWrites)
+            at: time, includingReported: leaderState.mustSearchAllKeysAgain, onlyToOffsetTTLWrites: search == .keepUpWithTTLWrites)
         leaderState.runningSearch = search
         leaderState.mustSearchAllKeysAgain = false
-        leaderState.lastSearchGroupClockTime = time
+        leaderState.lastSearchTime = time
     }
 
     /// The next moment at which `tick` has something to do.
@@ -216,7 +216,7 @@ final class KeyExpiry {
     private func proposeRemovals(_ removals: [[Key]], isRateLimited isPaced: Bool) {
         // Give the entries at least the time of the search, even if the clock has been slewed back since. With an earlier time they would
         // not delete the keys, and the table would not report those keys again.
-        guard let time = groupClockTime.map({ max($0, leaderState.lastSearchGroupClockTime) }) else { return }
+        guard let time = groupClockTime.map({ max($0, leaderState.lastSearchTime) }) else { return }
         let count = removals.reduce(0) { $0 + proposeRemoval(of: $1, at: time) }
         invariant(count > 0, "a search that finds keys leads to an entry")
         leaderState.pendingRemovalEndsSearchFlags += repeatElement(false, count: count - 1)
@@ -238,7 +238,7 @@ final class KeyExpiry {
         guard needsTime || leaderState.nextKeyExpiryTime != nil else { return true }
         guard let groupClockTime else { return !needsTime }
         if SessionCommand.isClockReset(command), !tryAddQuorumWallTime(to: &command) { return false }
-        if needsTime { Corrections.apply(to: &command) }
+        if needsTime { LegacyWriteFixes.apply(to: &command) }
         writeGroupClockTime(groupClockTime, into: &command)
         return true
     }
@@ -268,12 +268,12 @@ final class KeyExpiry {
     /// Whether this replica can tell which keys have expired, as it must to answer reads: its group clock is set, or no key has a TTL. The
     /// newest time in the log is no substitute, since by that time a key that expired while all nodes were down would still exist. A new
     /// leader sets its clock soon.
-    var canJudgeExpiryForReads: Bool { clock.isTimeKnown || leaderState.nextKeyExpiryTime == nil }
+    var knowsTimeForReads: Bool { clock.isTimeKnown || leaderState.nextKeyExpiryTime == nil }
 
     /// Whether this replica knows the time well enough to answer this query. A query that reads rows for a transaction across shards always
     /// needs the group clock, even if no key has a TTL yet: the transaction's coordinator computes new expiry times from it.
-    func canJudgeExpiry(for query: Query) -> Bool {
-        guard case .part(let part) = query, part.wantsRows else { return canJudgeExpiryForReads }
+    func knowsTimeForExpiry(for query: Query) -> Bool {
+        guard case .part(let part) = query, part.wantsRows else { return knowsTimeForReads }
         return clock.isTimeKnown
     }
 

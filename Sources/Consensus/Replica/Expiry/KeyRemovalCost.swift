@@ -13,7 +13,7 @@ package enum KeyRemovalCost {
     package static let costPerHashField: Int = 4
     /// While expired keys await removal, each write that sets a TTL makes the leader remove this many keys of the same cost. It is above 1,
     /// so that the backlog shrinks.
-    package static let removalsOwedPerTTLWrite: Int = 2
+    package static let removalsPerTTLWrite: Int = 2
     private static let keyBytesPerCostUnit: Int = 256
 
     package static func cost(toRemove key: Key) -> Int { 1 + key.count / keyBytesPerCostUnit }

@@ -20,7 +20,7 @@ package final class ElectionLimiter {
     private static let concurrentNewGroupsMax: Int = 16
     /// A node that has won an election this recently is probably campaigning in its groups one after another. So a group whose preferred
     /// leader is that node waits for it, instead of electing another.
-    private static let preferredPeerGraceAfterWin = TimeSpan.milliseconds(500)
+    private static let campaignDelayAfterPeerWin = TimeSpan.milliseconds(500)
     /// A group without a leader waits at most this long for its preferred leader to campaign, before other replicas do.
     private static let preferredLeaderWaitMax = TimeSpan.milliseconds(20_000)
 
@@ -49,7 +49,7 @@ package final class ElectionLimiter {
     package func mayCampaign(preferredPeer preferred: NodeID?, leaderlessSince since: Instant, at now: Instant) -> Bool {
         guard candidates.replicaCount < concurrentCandidatesMax else { return false }
         guard let preferred, now - since < Self.preferredLeaderWaitMax else { return true }
-        return now >= peerStartupGraceEndsAt && lastElectionWonAt[preferred].map { now - $0 >= Self.preferredPeerGraceAfterWin } ?? true
+        return now >= peerStartupGraceEndsAt && lastElectionWonAt[preferred].map { now - $0 >= Self.campaignDelayAfterPeerWin } ?? true
     }
 
     /// Whether another newly created group may hold its first election. Each such group is busy for a while afterwards, and hundreds of
@@ -67,9 +67,9 @@ package final class ElectionLimiter {
 
     /// Records that a handover of leadership begins, and sets the earliest moment for the next. A node that is starved of processor time
     /// runs only in short bursts, so it is allowed a burst of handovers too: up to a peer's limit on concurrent candidates.
-    package func recordHandover(at now: Instant, backoff: Int64 = 1, isStarving: Bool = false) {
+    package func recordHandover(at now: Instant, backoff: Int64 = 1, isStarvedOfCPU: Bool = false) {
         let interval = Self.handoverInterval * backoff
-        let missedMax = isStarving ? interval * Int64(concurrentCandidatesMax - 1) : .zero
+        let missedMax = isStarvedOfCPU ? interval * Int64(concurrentCandidatesMax - 1) : .zero
         nextHandoverAt = max(min(nextHandoverAt, now), now - missedMax) + interval
     }
 }
@@ -106,7 +106,8 @@ struct ElectionGate {
     mutating func recordStatusChange(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {
         limiter.candidates.update(&limiterRegistrations.asCandidate, isCounted: new.isCandidate)
         limiter.heartbeatingLeaders.update(&limiterRegistrations.asHeartbeatingLeader, isCounted: new.leads != nil && !new.isQuiescent)
-        limiter.replicasWithUnsavedChosenIndex.update(&limiterRegistrations.asReplicaWithUnsavedChosenIndex, isCounted: new.owesChosenIndex)
+        limiter.replicasWithUnsavedChosenIndex.update(
+            &limiterRegistrations.asReplicaWithUnsavedChosenIndex, isCounted: new.hasUnsavedChosenIndex)
         if let end = limiterRegistrations.asLeaderOfNewGroup?.endsAt, new.leads == nil || new.isQuiescent || clocks.now >= end {
             limiterRegistrations.asLeaderOfNewGroup = nil
         }

@@ -19,7 +19,7 @@ package final class SharedLeases: Sendable {
         mutating func checkForMachinePause(_ clocks: any Clocks) {
             guard machinePauseDetector.detectPause(clocks) else { return }
             machinePauseCount += 1
-            leases.pauseNoticed(at: clocks.now)
+            leases.machinePauseDetected(at: clocks.now)
         }
     }
 
@@ -66,7 +66,7 @@ package final class SharedLeases: Sendable {
             }
             atomicStarvationBackoffFactor.store(state.starvationBackoff.value(at: now), ordering: .relaxed)
             atomicTimeoutBackoffFactor.store(state.overloadBackoff.value(at: now), ordering: .relaxed)
-            return state.leases.tick(at: now, backoff: timeoutBackoffFactor, starvation: starvationBackoffFactor)
+            return state.leases.tick(at: now, backoff: timeoutBackoffFactor, starvationFactor: starvationBackoffFactor)
         }
     }
 
@@ -86,10 +86,10 @@ package final class SharedLeases: Sendable {
         state.withLock { $0.leases.received(message, from: node, at: clocks.now) }
     }
 
-    package func registerForSharedHeartbeats(ofShard ordinal: Int) -> GroupTicket {
+    package func registerForSharedHeartbeats(ofShard ordinal: Int) -> HeartbeatGroupID {
         state.withLock { state in
             state.hostedShardOrdinals.insert(ordinal)
-            return state.leases.ticket(UInt16(ordinal))
+            return state.leases.heartbeatID(UInt16(ordinal))
         }
     }
 

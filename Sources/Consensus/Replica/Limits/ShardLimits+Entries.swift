@@ -13,10 +13,11 @@ extension ShardLimits {
         // marks a read from a node without a table. The replicas then know that they have to compute the answer for that node, even if that
         // takes long.
         let isRead = SessionCommand.isReadOnly(command)
-        let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : isRead ? remoteReadAnswerBytesMax - 1 : remoteWriteAnswerBytesMax
+        let bytesMax =
+            hasTable ? Outcome.bytesMax + Outcome.overshootBytesMax : isRead ? remoteReadAnswerBytesMax - 1 : remoteWriteAnswerBytesMax
         // Give reads a low work limit, to waste little: a read that exceeds it is run again from the start on another thread, and every
         // replica has then done the work up to the limit for nothing.
-        let workMax = isRead ? longCommandStepWorkUnitsMax / 2 + 1 : workUnitsPerLogEntryMax
+        let workMax = isRead ? workUnitsPerStepMax / 2 + 1 : workUnitsPerLogEntryMax
         SessionCommand.add(
             answerBytesMax: UInt32(clamping: bytesMax), workMax: workMax, rules: EntryRules(level: level.rawValue), to: &command)
     }
@@ -25,7 +26,7 @@ extension ShardLimits {
     package func allowsCommand(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedCommandBytesMax }
 
     /// Whether a long transaction's outcome is small enough to replicate. With nearby replicas, that costs less than computing it again.
-    func allowsLoggedOutcome(byteCount: Int, areReplicasNearby: Bool) -> Bool {
+    func mayLogOutcome(byteCount: Int, areReplicasNearby: Bool) -> Bool {
         byteCount <= loggedOutcomeBytesMax * (areReplicasNearby ? 32 : 1)
     }
 
@@ -34,7 +35,7 @@ extension ShardLimits {
     func removalCommands(ofExpiredKeys keys: [[UInt8]], at time: UInt64) -> [[UInt8]] {
         let command = SessionCommand(
             session: .none, sequence: 0, answeredBelow: 0, mutation: .removeExpired(keys: keys, skipsUsed: true), time: time,
-            workMax: longCommandStepWorkUnitsMax
+            workMax: workUnitsPerStepMax
         ).bytes
         guard keys.count > 1, !allowsCommand(encodedByteCount: command.count) else { return [command] }
         return removalCommands(ofExpiredKeys: Array(keys[..<(keys.count / 2)]), at: time)

@@ -14,7 +14,7 @@ package struct ShardLimits: Hashable, Sendable {
     /// The limit on reads that wait for the table, or for a quorum to confirm leadership.
     package var readsWaitingAtReplicaMax = 32768
     /// The largest answer to a read that one node sends another, in bytes. It is below the size limit of a message between nodes.
-    package var remoteReadAnswerBytesMax = Outcome.bytesMax + Outcome.excessBytes
+    package var remoteReadAnswerBytesMax = Outcome.bytesMax + Outcome.overshootBytesMax
     /// The largest answer to a write that the leader sends to a node without a table.
     package var remoteWriteAnswerBytesMax: Int = 15 << 20
     /// The limit on writes of this node's clients that wait for an answer. It is below the number of outcomes that a session can remember
@@ -30,7 +30,7 @@ package struct ShardLimits: Hashable, Sendable {
     package var loggedOutcomeBytesMax: Int = 256 << 10
     /// A long command is applied in steps, so that other commands can run in between. This is the work limit of one step, in units of about
     /// a microsecond. The command's first entry gets twice as much, so that fewer commands need steps.
-    package var longCommandStepWorkUnitsMax: UInt16 = 12_000
+    package var workUnitsPerStepMax: UInt16 = 12_000
     /// The most elements of a collection that one read fetches, when a split or merge copies keys to another shard.
     package var keyMoveElementsPerReadMax = 4096
     /// The most bytes of rows in one log entry, when a split or merge copies keys to another shard. `TransferStepSize` raises this while clients
@@ -49,5 +49,5 @@ package struct ShardLimits: Hashable, Sendable {
 
     package init() {}
 
-    var workUnitsPerLogEntryMax: UInt16 { UInt16(clamping: 2 * Int(longCommandStepWorkUnitsMax)) }
+    var workUnitsPerLogEntryMax: UInt16 { UInt16(clamping: 2 * Int(workUnitsPerStepMax)) }
 }

@@ -108,7 +108,7 @@ final class ReplicaLog {
         let isAnyBehind = needed.contains { $0 <= tableDurableUpTo }
         ledger.setExtraLogAllowance(bytes: isAnyBehind ? 2 * tableBytes : 0)
         tableDurableUpTo = slot
-        compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))
+        compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAllUpTo ?? upTo))
         ledger.compact(upTo: compactedUpTo, durableUpTo: slot)
     }
 }

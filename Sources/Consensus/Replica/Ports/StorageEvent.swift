@@ -35,7 +35,7 @@ package enum StorageEvent: Sendable {
     case tableWriteBlockedByReader
     /// The table's next batch was sized for free space that has gone since, and does not fit on the disk. The table's file is intact, and
     /// holds the entries up to this slot. Opening the replica again applies the later ones in smaller batches. The event repeats.
-    case tableBatchOutgrewDisk(after: Slot)
+    case tableBatchExceedsFreeSpace(after: Slot)
     /// The table is damaged, as the text describes, and answers nothing more. The replica has to be closed and opened again, which checks
     /// or rebuilds the table.
     case fileDamaged(String)

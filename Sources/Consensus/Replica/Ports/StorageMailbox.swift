@@ -98,7 +98,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
     /// own vote may be all that a slot lacks to be chosen, here or at a follower, or if the next apply or write has to wait for the commit.
     init(_ status: GroupStatus, hasNextWrite: Bool, _ isTableCurrent: Bool) {
         includesLedgerCommits = status.leads == nil || hasNextWrite || status.awaitsOwnWrite || !isTableCurrent
-        includesAppliedEntries = status.isTableAwaited || !status.isRolledForward || status.hasApplyBacklog
+        includesAppliedEntries = status.mayClientsAwaitApply || !status.hasReplayedLog || status.hasApplyBacklog
     }
 
     package init(includesLedgerCommits: Bool, includesAppliedEntries: Bool) {
@@ -113,7 +113,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
         case .ledgerEntriesRead, .periodicTableHashReady, .requestedTableHashReady, .readsAnswered, .readsDropped, .longReadAnswered,
             .readThroughLogAnswered, .longCommandNeedsStep,
             .transactionRecordsChanged,
-            .keyExpiryReported, .tableDurable, .tableWriteBlockedByReader, .tableBatchOutgrewDisk, .freeSpaceChanged,
+            .keyExpiryReported, .tableDurable, .tableWriteBlockedByReader, .tableBatchExceedsFreeSpace, .freeSpaceChanged,
             .snapshotSlotDetermined, .snapshotMakingProgressed, .noDiskSpaceForSnapshot, .snapshotReadyToSend,
             .snapshotChunkRead, .snapshotBytesStored, .snapshotInstalled, .snapshotRefused, .tableJobDone, .rowsViewOpened, .fileDamaged:
             true

@@ -56,7 +56,7 @@ package final class BudgetedRows {
         let result: ProcedureResult? =
             switch body {
             case .procedure(let procedure): port.run(procedure, rows: self)
-            case .longTransaction(let long): long.quickResult(on: self, logTail.stateMachine)
+            case .longTransaction(let long): long.budgetedResult(on: self, logTail.stateMachine)
             }
         if let firstError, !(firstError is NeedsOwnThreadError || firstError is KeysLockedError) { throw firstError }
         // Drop the result of a procedure that hit a limit. A wrong forecast of the unapplied writes may have caused that, and nothing would

@@ -4,7 +4,7 @@ import DecreeShardState
 
 /// The keys whose writers have to wait while a slow script runs. A first run claims only the keys that the script has declared. Each
 /// failed run widens the claim, so that a script ends after at most four runs.
-struct ScriptClaim {
+struct ScriptKeyClaim {
     /// How often a claim is extended by the keys of a failed run. After that all keys are claimed, since each run seems to use other ones.
     private static let wideningsMax = 2
 
@@ -14,28 +14,28 @@ struct ScriptClaim {
     private var wideningCount = 0
 
     /// Returns the claim for the next run, after a run has failed on a locked key.
-    func widened(by usage: ScriptTableView.Usage) -> ScriptClaim {
+    func widened(by usage: ScriptTableView.Usage) -> ScriptKeyClaim {
         guard usage.includesUnclaimedKeys else { return self }
-        return ScriptClaim(
+        return ScriptKeyClaim(
             keys: wideningCount < Self.wideningsMax ? usage.keys : .allKeys(isExclusive: true), wideningCount: wideningCount + 1)
     }
 
     /// Returns the claim for the next run, after a row that the script read has changed. If all its keys were already claimed, the row has
     /// probably expired, so the next run is exclusive.
-    func afterConflict(_ usage: ScriptTableView.Usage) -> ScriptClaim {
+    func afterConflict(_ usage: ScriptTableView.Usage) -> ScriptKeyClaim {
         usage.includesUnclaimedKeys && wideningCount < Self.wideningsMax ? widened(by: usage) : .exclusive
     }
 
-    static var exclusive: ScriptClaim { ScriptClaim(keys: .allKeys(isExclusive: true), isExclusive: true) }
+    static var exclusive: ScriptKeyClaim { ScriptKeyClaim(keys: .allKeys(isExclusive: true), isExclusive: true) }
 }
 
 /// A leader's record of commands that have failed and will be sent again. It only helps the next attempt to succeed, so it is safe to
 /// forget.
 final class FailedAttempts {
     private struct Claims {
-        var current = ScriptClaim()
+        var current = ScriptKeyClaim()
         /// Replaces `current` if the log entry of the last run fails.
-        var afterConflict: (claim: ScriptClaim, predecessor: CommandID)?
+        var afterConflict: (claim: ScriptKeyClaim, predecessor: CommandID)?
         var changedAt: Instant
     }
 
@@ -48,17 +48,17 @@ final class FailedAttempts {
     private(set) var longTransactions: [CommandID: CommandFailure] = [:]
     private var claimsByCommand: [CommandID: Claims] = [:]
     /// How long an unused claim is kept. It can have many keys, and its node may never send the command again.
-    private let claimLifetime: TimeSpan
+    private let claimTimeToLive: TimeSpan
 
-    init(procedureTimeout: TimeSpan) { claimLifetime = procedureTimeout * 16 }
+    init(procedureTimeout: TimeSpan) { claimTimeToLive = procedureTimeout * 16 }
 
     func wasLastRefusedAsLong(_ id: CommandID) -> Bool { longTransactions[id] == .takesLong }
 
-    func claim(of id: CommandID) -> ScriptClaim { claimsByCommand[id]?.current ?? ScriptClaim() }
+    func claim(of id: CommandID) -> ScriptKeyClaim { claimsByCommand[id]?.current ?? ScriptKeyClaim() }
 
-    func setClaim(_ claim: ScriptClaim, of id: CommandID, at now: Instant) {
-        if claimsByCommand.values.contains(where: { now - $0.changedAt > claimLifetime }) {
-            claimsByCommand = claimsByCommand.filter { now - $0.value.changedAt <= claimLifetime }
+    func setClaim(_ claim: ScriptKeyClaim, of id: CommandID, at now: Instant) {
+        if claimsByCommand.values.contains(where: { now - $0.changedAt > claimTimeToLive }) {
+            claimsByCommand = claimsByCommand.filter { now - $0.value.changedAt <= claimTimeToLive }
         }
         claimsByCommand[id] = Claims(current: claim, changedAt: now)
     }

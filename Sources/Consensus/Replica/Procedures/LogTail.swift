@@ -23,7 +23,7 @@ final class LogTail {
         var entries: Deque<Entry> = []
         /// The index of `entries.first`. Indexes count all entries ever appended, so they stay valid when applied entries are removed.
         var firstEntryIndex: Int = 0
-        var firstIndexAtLastStagingReset: Int = 0
+        var firstIndexAtLastReset: Int = 0
         var entryIndexesByKey: [HashedKey: EntryIndexesOfKey] = [:]
         /// The index of the last entry that is treated as writing every key: a flush, or a script's result with too many keys to index.
         var lastAllKeysWriteIndex = -1
@@ -67,7 +67,7 @@ final class LogTail {
     /// The overlay of rows computed in advance is discarded each time that more than this many entries have been applied. Otherwise a
     /// collection that always has pending writes would pile up removed elements there, and reads would have to skip them. A discard also
     /// waits until those entries outnumber the unapplied ones, so that rebuilding at most doubles the cost.
-    private static let entriesPerStagingResetMin: Int = 256
+    private static let entriesBetweenResetsMin: Int = 256
     /// A script's log entry with more keys than this is treated as a write of all keys. To index each key would make the leader's table so
     /// much slower than the followers' that the leader would give up its role.
     private static let indexedKeysPerEntryMax = 4096
@@ -95,8 +95,8 @@ final class LogTail {
     /// Whether the table will execute this command. It skips a duplicate, and a command whose predecessor in the session is not executed.
     func willExecute(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64) -> Bool {
         guard let kept = stateMachine.sessions.session(id.session)?.kept else { return false }
-        guard id.sequence >= answeredBelow, kept.awaits(id.sequence), !unappliedLog.commandIDs.contains(id) else { return false }
-        return previous < answeredBelow || !kept.awaits(previous)
+        guard id.sequence >= answeredBelow, kept.isUnapplied(id.sequence), !unappliedLog.commandIDs.contains(id) else { return false }
+        return previous < answeredBelow || !kept.isUnapplied(previous)
             || unappliedLog.commandIDs.contains(CommandID(session: id.session, sequence: previous))
     }
 
@@ -155,8 +155,8 @@ final class LogTail {
             unappliedLog.entries.removeFirst()
             unappliedLog.firstEntryIndex += 1
         }
-        if unappliedLog.firstEntryIndex - unappliedLog.firstIndexAtLastStagingReset
-            > max(Self.entriesPerStagingResetMin, unappliedLog.entries.count)
+        if unappliedLog.firstEntryIndex - unappliedLog.firstIndexAtLastReset
+            > max(Self.entriesBetweenResetsMin, unappliedLog.entries.count)
         {
             resetStaging()
         }
@@ -178,7 +178,7 @@ final class LogTail {
     private func resetStaging() {
         stagedTable.discardAllStagedRows()
         unappliedLog.entryIndexesByKey = [:]
-        unappliedLog.firstIndexAtLastStagingReset = unappliedLog.firstEntryIndex
+        unappliedLog.firstIndexAtLastReset = unappliedLog.firstEntryIndex
         for offset in unappliedLog.entries.indices {
             unappliedLog.entries[offset].isStaged = false
             for key in unappliedLog.entries[offset].writtenKeys {

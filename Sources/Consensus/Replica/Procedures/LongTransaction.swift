@@ -9,14 +9,14 @@ struct LongTransaction: Sendable {
     let command: SessionCommand
     let transaction: Transaction
     /// Whether the leader first tries it on the table's thread with the full work limit, which replicas lower in a burst of long commands.
-    let getsQuickAttempt: Bool
+    let getsBudgetedAttempt: Bool
 
     /// Whether the transaction reads or writes all keys. Conditions on all those rows would be too large to log, so the leader's run only
     /// measures its duration, and each replica then applies the transaction itself.
     var usesWholeDatabase: Bool { ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase }
 
     /// The transaction itself, marked so that each replica applies it whole. Release 0.7.0 lacks that mark, and expects `.fifth` instead.
-    var unrefusableEntry: [UInt8] {
+    var entryWithoutLengthRefusal: [UInt8] {
         SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,
             isOrdered: command.isOrdered, mutation: command.mutation, answerBytesMax: command.answerBytesMax, workMax: command.workMax,
@@ -31,12 +31,12 @@ struct LongTransaction: Sendable {
     }
 
     /// Runs the transaction on the table's thread. Nil if it needs the slow-script thread, and `firstError` of `rows` may then say why.
-    func quickResult(on rows: BudgetedRows, _ machine: StateMachine) -> ProcedureResult? {
-        guard getsQuickAttempt, !usesWholeDatabase, let workMax = command.workMax else { return nil }
+    func budgetedResult(on rows: BudgetedRows, _ machine: StateMachine) -> ProcedureResult? {
+        guard getsBudgetedAttempt, !usesWholeDatabase, let workMax = command.workMax else { return nil }
         return try? result(on: rows, keyspace: nil, machine, limit: WorkLimit(Int(workMax)))
     }
 
-    private func result(on source: some KeyedRows, keyspace: ScriptTableView?, _ machine: StateMachine, limit: WorkLimit?) throws
+    private func result(on source: some ProcedureRowSource, keyspace: ScriptTableView?, _ machine: StateMachine, limit: WorkLimit?) throws
         -> ProcedureResult
     {
         let rows = try TransactionRows(command.mutation.keys.all, in: source, keyspace: keyspace)
@@ -50,10 +50,10 @@ struct LongTransaction: Sendable {
         let conditions = outcome == .transaction(nil) ? [] : transaction.conditions
         return ProcedureResult(
             transaction: Transaction(conditions: conditions, commands: writes, reply: Procedure.reply(outcome: outcome)),
-            readSet: (rows.named, source.featureLevel))
+            readSet: (rows.namedRows, source.featureLevel))
     }
 
-    private func areWatchedKeysUnchanged(in source: some KeyedRows) throws -> Bool {
+    private func areWatchedKeysUnchanged(in source: some ProcedureRowSource) throws -> Bool {
         guard case .integers(let versions) = try source.answer(.modifiedSlots(keys: transaction.conditions.map(\.key))) else {
             return false
         }

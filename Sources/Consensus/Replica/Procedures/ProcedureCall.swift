@@ -44,7 +44,7 @@ final class ProcedureCall: Sendable {
     }
 
     /// The keys whose writers have to wait even during the call's first run on the slow-script thread.
-    var initialClaim: ReadWriteSet {
+    var keysClaimedInFirstRun: ReadWriteSet {
         if case .longTransaction(let long) = body, long.usesWholeDatabase { return .allKeys(isExclusive: true) }
         return ReadWriteSet(declaredKeys, isExclusive: true)
     }
@@ -63,7 +63,7 @@ final class ProcedureCall: Sendable {
     func mayBeAnsweredAsRead(from machine: StateMachine) -> Bool {
         if case .procedure(let procedure) = body, procedure.tracker != nil { return false }
         guard readHorizon != nil, let kept = machine.sessions.session(id.session)?.kept else { return false }
-        return previousSequenceInSession < firstUnansweredSequence || !kept.awaits(previousSequenceInSession)
+        return previousSequenceInSession < firstUnansweredSequence || !kept.isUnapplied(previousSequenceInSession)
     }
 
     /// The limit on answer sizes under which the call has run. Its log entry gets the same, since under another limit a write can act

@@ -172,7 +172,7 @@ private struct JobExecution {
         }
         let entry = call.makeLogCommand(result.transactionWithReadChecks, rows.preconditions, offset, at: job.leaderState.featureLevel)
         if !logTail.hasNoLockedOrMovedKeys || logTail.hasUnappliedLocks, case let used = ReadWriteSet(.mutation(entry.mutation)),
-            logTail.stateMachine.deferred.overlap(used) || logTail.willLockAnyKey(used)
+            logTail.stateMachine.deferred.overlaps(used) || logTail.willLockAnyKey(used)
         {
             return verdictForLockedKeys(call, for: used, number: number)
         }
@@ -188,7 +188,7 @@ private struct JobExecution {
     /// abort: then it answers with an error.
     private func verdictForLockedKeys(_ call: ProcedureCall, for keys: ReadWriteSet, number: UInt64) -> ProcedureVerdict {
         guard case .procedure = call.body else { return .needsOwnThread }
-        guard logTail.stateMachine.deferred.parts.stall(keys) else { return .awaitsLockedKeys(keys) }
+        guard logTail.stateMachine.deferred.parts.hasStalledLock(keys) else { return .awaitsLockedKeys(keys) }
         return appendToLogTail(
             call.makeLogCommand(answering: Procedure.reply(error: CommandFailure.undecided.errorText), at: job.leaderState.featureLevel),
             number: number)

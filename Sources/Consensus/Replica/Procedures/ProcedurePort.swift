@@ -90,7 +90,7 @@ package final class ProcedureResult: Sendable {
 
     /// The new rows of the written keys, if the next slow script can read them before they are applied. Nil if it can't: a collection's
     /// elements are only in the table, and `writtenRows` does not tell what a flush has removed.
-    var writtenStrings: [Key: FoundRow?]? {
+    var writtenRowsIfAllStrings: [Key: FoundRow?]? {
         guard writesAndReply.isReadOnly || !writtenRows.isEmpty, writtenRows.allSatisfy({ $0.row?.content.kind == nil }) else { return nil }
         return Dictionary(writtenRows.map { ($0.key, $0.row) }) { $1 }
     }

@@ -33,7 +33,7 @@ final class ProcedureScheduler {
 
     /// If the quorum is far away, a job runs only some of the queued procedures, so that their effects replicate while the next ones run.
     /// It takes at least this many, and at least a quarter of the queue, since each job costs a pass over the queue.
-    private static let highLatencyJobSizeMin: Int = 8
+    private static let distantQuorumJobSizeMin: Int = 8
 
     private let scriptEngine: any ProcedurePort
     private let replica: Replica
@@ -85,18 +85,18 @@ final class ProcedureScheduler {
     /// Queues a transaction that this leader has to run. It first gets the corrections and limits that any other entry gets.
     func enqueueLongTransaction(from origin: NodeID, previous: UInt64, _ bytes: [UInt8]) {
         var limited = bytes
-        Corrections.apply(to: &limited)
+        LegacyWriteFixes.apply(to: &limited)
         replica.limits.addAnswerAndWorkLimits(to: &limited, of: origin, in: replica.group.configuration, at: replica.status.level)
         guard let command = try? SessionCommand(bytes: limited), case .transaction(let transaction) = command.mutation else { return }
         let long = LongTransaction(
-            command: command, transaction: transaction, getsQuickAttempt: failedAttempts.wasLastRefusedAsLong(command.id))
+            command: command, transaction: transaction, getsBudgetedAttempt: failedAttempts.wasLastRefusedAsLong(command.id))
         enqueue(.longTransaction(long), of: command, bytes, from: origin, previous: previous)
     }
 
     private func enqueue(_ body: ProcedureCall.Body, of command: SessionCommand, _ bytes: [UInt8], from origin: NodeID, previous: UInt64) {
         let call = ProcedureCall(
             body, of: command, from: origin,
-            readHorizon: replica.status.readsUnder == nil ? nil : replica.readHorizon.lastPossiblyChosenSlot,
+            readHorizon: replica.status.readBallot == nil ? nil : replica.readHorizon.lastPossiblyChosenSlot,
             workUnitsPerLogEntryMax: replica.limits.workUnitsPerLogEntryMax)
         replica.propose(from: origin, session: command.session, sequence: command.sequence, previous: previous, command: bytes, call: call)
     }
@@ -112,7 +112,7 @@ final class ProcedureScheduler {
 
     func commandWasApplied(_ command: AppliedCommand) {
         guard command.kind == .ordinaryCommand else { return locksWereReleased() }
-        guard replica.status.leads != nil, syncBallotAndCheckIsLeader() else { return }
+        guard replica.status.leads != nil, refreshLeaderBallot() else { return }
         let id = CommandID(session: command.session, sequence: command.sequence)
         // Retry the scripts that wait for locks. The failed command may be a two-phase prepare, whose locks they were expecting.
         if case .failed = command.outcome { locksWereReleased() }
@@ -122,7 +122,7 @@ final class ProcedureScheduler {
 
     /// If the leader's ballot has changed, discards the forecast of the unapplied writes, the running job's results and the recorded
     /// conflicts. Returns whether this replica leads.
-    @discardableResult private func syncBallotAndCheckIsLeader() -> Bool {
+    @discardableResult private func refreshLeaderBallot() -> Bool {
         if leaderBallot != replica.status.leads {
             leaderBallot = replica.status.leads
             logTail = .discarded
@@ -133,7 +133,7 @@ final class ProcedureScheduler {
     }
 
     func runNextProcedures() {
-        syncBallotAndCheckIsLeader()
+        refreshLeaderBallot()
         if jobInFlight == nil {
             if replica.proposals.oldestLogTailSequence == nil { logTail = .discarded }
             if replica.proposals.waitQueue.procedureCount > 0, exchange(&shouldRetryLockWaiters, with: false) {
@@ -154,7 +154,7 @@ final class ProcedureScheduler {
         // Wait until the table has applied what earlier leaders have left in the log. A script would miss those writes.
         guard replica.status.isReadable else { return }
         let countMax: Int =
-            replica.isQuorumLatencyLow ? .max : max(Self.highLatencyJobSizeMin, replica.proposals.queuedProcedureCount / 4)
+            replica.isQuorumLatencyLow ? .max : max(Self.distantQuorumJobSizeMin, replica.proposals.queuedProcedureCount / 4)
         let proposals = replica.proposals.assignLogTailSequences(renumberingAll: logTail.isDiscarded, proceduresMax: countMax)
         guard let first = replica.proposals.oldestLogTailSequence, !proposals.isEmpty else { return }
         let moment = ProcedureJob.LeaderState(
@@ -167,7 +167,7 @@ final class ProcedureScheduler {
     }
 
     func handleFinishedJob() {
-        syncBallotAndCheckIsLeader()
+        refreshLeaderBallot()
         guard let (job, isVoid) = jobInFlight.take(), !isVoid else { return }
         let result = job.takeResult()
         if !logTail.isDiscarded { logTail = .heldByScheduler(result.logTailState) }
@@ -176,7 +176,7 @@ final class ProcedureScheduler {
             switch isForecastWrong ? nil : result.verdictsByProposalNumber[proposal.sequenceInLogTail] {
             case nil: return .notRunYet
             case .producedLogEntry(let entry):
-                guard let resolution = runResultIfUnproposable(entry: entry, of: call) else { return .producedLogEntry(entry) }
+                guard let resolution = fallbackIfEntryRefused(entry: entry, of: call) else { return .producedLogEntry(entry) }
                 isForecastWrong = true
                 return resolution
             case .needsOwnThread: return .mustWait(.awaitsSlowScriptThread)
@@ -188,7 +188,7 @@ final class ProcedureScheduler {
 
     /// Checks whether a finished procedure's log entry can be proposed, and returns nil if so. Otherwise returns what happens instead: the
     /// client gets an error, or the procedure waits for the running slow script, with whose keys it conflicts.
-    private func runResultIfUnproposable(entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.ProcedureRunResult? {
+    private func fallbackIfEntryRefused(entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.ProcedureRunResult? {
         if let refusal = replica.refusal(of: entry) {
             guard case .procedure = call.body else { return .mustWait(.awaitsSlowScriptThread) }
             return .producedLogEntry(

@@ -9,13 +9,13 @@ final class ReadOnlyScriptWaitLimiter: Sendable {
 
     private let luaStepsRunByAllScripts = Atomic(0)
 
-    /// Wraps `read` so that it is skipped if other scripts have run for too long before its turn. It then answers `needsEntry`, and the
+    /// Wraps `read` so that it is skipped if other scripts have run for too long before its turn. It then answers `needsLogEntry`, and the
     /// node sends the script again as a write.
     func addingWaitLimit(_ read: ScriptRead) -> ScriptRead {
         let countAtArrival = luaStepsRunByAllScripts.load(ordering: .relaxed)
         return ScriptRead(read.procedure) { [self] rows, machine, time in
             guard luaStepsRunByAllScripts.load(ordering: .relaxed) - countAtArrival < Self.waitLimitInLuaSteps else {
-                return (ScriptRead.needsEntry, 0)
+                return (ScriptRead.needsLogEntry, 0)
             }
             let answer = try read.run(rows, machine, time)
             luaStepsRunByAllScripts.add(answer.stepCount, ordering: .relaxed)

@@ -5,7 +5,7 @@ import DecreeShardState
 
 extension ScriptRead {
     /// Makes a read that runs the procedure without a log entry (docs/internals/scripts.md, "Scripts that write nothing"). If the run
-    /// writes, or can't safely count as a read, it answers `needsEntry`, and the node sends the script again as a write. Like any read, it
+    /// writes, or can't safely count as a read, it answers `needsLogEntry`, and the node sends the script again as a write. Like any read, it
     /// has to wait until the table has applied the slot that `horizon` requires for its declared keys.
     init(_ procedure: Procedure, port: any BudgetedProcedurePort, below horizon: ReadHorizon, level: FeatureLevel, stepsMax: Int) {
         let reached = horizon.slotToAwait(for: procedure.keys)
@@ -26,14 +26,14 @@ extension ScriptRead {
             usedKeys.subtract(procedure.keys)
             let missesOpenWrite = !usedKeys.isEmpty && horizon.slotToAwait(for: usedKeys) > reached
             let isRead = effects?.isReadOnly == true && !missesOpenWrite && !hasExpiredRow
-            return (isRead ? .value(effects?.reply) : Self.needsEntry, stepsMax - rows.luaStepsLeft)
+            return (isRead ? .value(effects?.reply) : Self.needsLogEntry, stepsMax - rows.luaStepsLeft)
         }
     }
 }
 
 extension FoundRow {
     func hasExpiredKeyOrField(at time: UInt64) -> Bool {
-        if case .collection(let hash) = content, hash.kind == .hash, isDue(hash.details.first, at: time) { return true }
-        return isDue(expiresAt, at: time)
+        if case .collection(let hash) = content, hash.kind == .hash, hasExpiryPassed(hash.details.first, at: time) { return true }
+        return hasExpiryPassed(expiresAt, at: time)
     }
 }

@@ -72,7 +72,7 @@ package final class ScriptTableView: Sendable {
             if unapplied != nil { usage.includesUnappliedWrites = true }
             let row = try unapplied ?? rows.row(of: key)
             if row?.hasExpiredKeyOrField(at: time) == true { usage.includesUnloggedExpiry = true }
-            return isDue(row?.expiresAt, at: time) ? nil : row
+            return hasExpiryPassed(row?.expiresAt, at: time) ? nil : row
         }
         timeLimit.recordKeyRead(row)
         return row
@@ -93,7 +93,7 @@ package final class ScriptTableView: Sendable {
     package func answer(_ query: Query) throws -> Outcome {
         try read { rows, usage in
             for key in query.keys.all { try claimKey(key, &usage) }
-            if Command.query(query).concernsAllKeys, usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }
+            if Command.query(query).concernsAllKeys, usage.preconditions.keySet == nil { try claimAllKeys(of: rows, &usage) }
             let outcome = try rows.answer(query, stateMachine)
             if case .libraries = query { usage.preconditions.libraries = Preconditions.digest(of: outcome) }
             guard case .scan(_, _, _, _, let database?) = query, case .page(let next, let names) = outcome else { return outcome }
@@ -106,13 +106,13 @@ package final class ScriptTableView: Sendable {
     /// Leaves out the keys that have expired by the run's time. The table lists keys as of the log's time, which may be earlier.
     private func unexpiredKeys(among names: [Bytes], in database: Database, of rows: any ReadableRows) throws -> [Bytes] {
         guard rows.time < time, rows.ttlCounts.hasKeys(in: database) else { return names }
-        return try names.filter { try !isDue(rows.state(of: database.stored($0))?.expiresAt, at: time) }
+        return try names.filter { try !hasExpiryPassed(rows.state(of: database.stored($0))?.expiresAt, at: time) }
     }
 
     /// Reads arbitrary rows without recording them as conditions. Use it only for a run whose writes are not logged.
     func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
         try read { rows, usage in
-            if usage.preconditions.keySet == nil { try useAllKeys(of: rows, &usage) }
+            if usage.preconditions.keySet == nil { try claimAllKeys(of: rows, &usage) }
             return try rows.withRows(body)
         }
     }
@@ -128,10 +128,11 @@ package final class ScriptTableView: Sendable {
         guard hasLockedOrMovedKeys else { return }
         guard stateMachine.transfers.serves(key) else { throw .keyMovedToOtherShard(key) }
         guard stateMachine.deferred.use(key) else { return }
-        throw stateMachine.deferred.parts.stall(ReadWriteSet([key], isExclusive: true)) ? .lockedByUndecidedTransaction : .keyLocked
+        throw stateMachine.deferred.parts.hasStalledLock(ReadWriteSet([key], isExclusive: true))
+            ? .lockedByUndecidedTransaction : .keyLocked
     }
 
-    private func useAllKeys(of rows: any RowsView, _ usage: inout Usage) throws {
+    private func claimAllKeys(of rows: any RowsView, _ usage: inout Usage) throws {
         if !usage.keys.usesWholeDatabase { usage.includesUnclaimedKeys = true }
         if !unappliedRows.isEmpty { usage.includesUnappliedWrites = true }
         usage.keys = .allKeys(isExclusive: true)

@@ -19,7 +19,7 @@ package final class ScriptTimeLimit: Sendable {
     }
 
     /// What reading one key or element adds to the limit. It is several times what such a read takes on a busy machine.
-    private static let growthPerRow = TimeSpan(nanoseconds: 250_000)
+    private static let extraTimePerRow = TimeSpan(nanoseconds: 250_000)
 
     private let initial: TimeSpan
     /// A script that reads more keys than this falls back to the initial limit. To apply its log entry, the table checks each of those
@@ -34,7 +34,7 @@ package final class ScriptTimeLimit: Sendable {
     }
 
     package var current: TimeSpan { initial + growth }
-    var growth: TimeSpan { state.withLock { min(Self.growthPerRow * $0.storedRowCount, $0.growthMax) } }
+    var growth: TimeSpan { state.withLock { min(Self.extraTimePerRow * $0.storedRowCount, $0.growthMax) } }
 
     /// Counts one key that the script has read. `row` is nil if the key does not exist.
     package func recordKeyRead(_ row: FoundRow?) {

@@ -13,9 +13,9 @@ final class SlowProcedureRunner {
     private final class Run {
         enum Phase {
             /// The view opens once the table has been given this proposal, and every entry that the call has to see.
-            case awaitsEarlierWrites(last: ProposalSummary?)
-            case opensView
-            case reads(ScriptTableView)
+            case awaitingEarlierWrites(last: ProposalSummary?)
+            case openingView
+            case readingView(ScriptTableView)
         }
 
         let waiter: Waiter
@@ -39,14 +39,14 @@ final class SlowProcedureRunner {
             self.waiter = waiter
             self.call = call
             self.timeLimit = timeLimit
-            phase = .awaitsEarlierWrites(last: writer)
+            phase = .awaitingEarlierWrites(last: writer)
             startedAt = now
         }
 
         /// Makes the script end soon: its next read fails, and its time limit no longer grows.
         func interrupt() {
             timeLimit.resetToInitial()
-            if case .reads(let view) = phase { view.close() }
+            if case .readingView(let view) = phase { view.close() }
         }
     }
 
@@ -77,27 +77,27 @@ final class SlowProcedureRunner {
     private var waitQueue: ProposalWaitQueue { replica.proposals.waitQueue }
 
     /// Whether the run's result is still needed. It is not once its script has been answered, or the leader has changed.
-    private func isWanted(_ run: Run) -> Bool { waitQueue.runningScript === run.waiter && !replica.isClosed }
+    private func isStillCurrent(_ run: Run) -> Bool { waitQueue.runningScript === run.waiter && !replica.isClosed }
 
     func startOrResumeRun() {
-        if let run = currentRun, !isWanted(run) {
-            if case .awaitsEarlierWrites = run.phase { currentRun = nil } else { run.interrupt() }
+        if let run = currentRun, !isStillCurrent(run) {
+            if case .awaitingEarlierWrites = run.phase { currentRun = nil } else { run.interrupt() }
         }
-        if currentRun == nil { startNext() }
+        if currentRun == nil { startNextRun() }
         if let currentRun { openViewIfDue(for: currentRun) }
     }
 
     /// Interrupts a run whose open view blocks the table's writes on a nearly full disk. The script is then retried with all other writes
     /// held back, so that the table has nothing to write meanwhile.
     func interruptRunThatBlocksTable() {
-        if let run = currentRun, case .reads = run.phase, !run.waiter.isExclusive { run.interrupt() }
+        if let run = currentRun, case .readingView = run.phase, !run.waiter.isExclusive { run.interrupt() }
     }
 
     // MARK: Time limits
 
     func endOverdueWaits() {
         let now = replica.timing.now
-        if let currentRun, isWanted(currentRun) { enforceTimeLimit(of: currentRun, at: now) }
+        if let currentRun, isStillCurrent(currentRun) { enforceTimeLimit(of: currentRun, at: now) }
         for waiter in waitQueue.waiters where waiter.proposal.procedureToRun != nil {
             switch waiter.state {
             case .scriptIsRunning, .blocked(.earlierCommand), .blocked(.keyCopyToOtherShard): break
@@ -141,7 +141,7 @@ final class SlowProcedureRunner {
 
     // MARK: Starting a run
 
-    private func startNext() {
+    private func startNextRun() {
         // No script starts until the table has applied what earlier leaders have left in the log.
         guard waitQueue.procedureCount > 0, replica.status.isReadable, let waiter = waitQueue.nextSlowScript,
             let call = waiter.proposal.procedureToRun, !replica.proposals.hasQueuedScript(dueBefore: waiter)
@@ -149,7 +149,7 @@ final class SlowProcedureRunner {
         let claim = failedAttempts.claim(of: call.id)
         var keys = claim.keys
         keys.formUnion(waiter.summary.readWriteSet)
-        keys.formUnion(call.initialClaim)
+        keys.formUnion(call.keysClaimedInFirstRun)
         let limit = makeTimeLimit(for: call, claiming: keys)
         waitQueue.startScript(waiter, claiming: keys, isExclusive: claim.isExclusive, timeLimit: limit)
         let writer = replica.proposals.newestProposal(toAwaitBy: call, claiming: keys)
@@ -158,30 +158,31 @@ final class SlowProcedureRunner {
     }
 
     private func openViewIfDue(for run: Run) {
-        guard case .awaitsEarlierWrites(let writer) = run.phase, replica.hasGivenTable(upTo: run.call.readHorizon ?? .none),
+        guard case .awaitingEarlierWrites(let writer) = run.phase, replica.hasGivenTable(upTo: run.call.readHorizon ?? .none),
             writer.map(replica.proposals.containsProposal) != true
         else { return }
-        run.phase = .opensView
+        run.phase = .openingView
         let unapplied = replica.proposals.rowsWrittenBySlowScripts
-        replica.openRowsView { [weak self] rows, machine in self?.begin(run, on: rows, machine, unapplied: unapplied) }
+        replica.openRowsView { [weak self] rows, machine in self?.runOnView(run, on: rows, machine, unapplied: unapplied) }
     }
 
-    private func begin(_ run: Run, on rows: (any RowsView)?, _ machine: StateMachine, unapplied: [Key: FoundRow?]) {
+    private func runOnView(_ run: Run, on rows: (any RowsView)?, _ machine: StateMachine, unapplied: [Key: FoundRow?]) {
         invariant(currentRun === run, "a run keeps the thread while its view opens")
-        guard isWanted(run) else { return releaseScriptThread() }
-        guard let rows, let time = replica.expiry.groupTimeMinusSetback else {
-            answerWithError(run.waiter, Self.unreadableText)
+        guard isStillCurrent(run) else { return releaseScriptThread() }
+        guard let rows, let time = replica.expiry.expiryClockTime else {
+            answerWithError(run.waiter, Self.tableUnreadableError)
             return releaseScriptThread()
         }
         // If a key is locked, wait now, since the script would fail on reaching it. If the lock is overdue, let the script run and fail.
         let keys = run.waiter.summary.readWriteSet
-        if !machine.deferred.isIdle, !keys.usesWholeDatabase, machine.deferred.overlap(keys), !machine.deferred.parts.stall(keys) {
+        if !machine.deferred.isIdle, !keys.usesWholeDatabase, machine.deferred.overlaps(keys), !machine.deferred.parts.hasStalledLock(keys)
+        {
             waitQueue.setState(.awaitsKeyUnlock, of: run.waiter)
             return releaseScriptThread()
         }
         let view = ScriptTableView(
             rows, machine, at: time, level: replica.status.level, timeLimit: run.timeLimit, claimedKeys: keys, unappliedRows: unapplied)
-        run.phase = .reads(view)
+        run.phase = .readingView(view)
         run.startedAt = replica.timing.now
         run.level = replica.status.level
         run.clockResetOffset = replica.expiry.totalClockSetback
@@ -193,13 +194,13 @@ final class SlowProcedureRunner {
         }
     }
 
-    private static let unreadableText: String = "BUSY the leader can't read its table now: nothing happened"
+    private static let tableUnreadableError: String = "BUSY the leader can't read its table now: nothing happened"
 
     // MARK: Ending a run
 
     private func finish(_ run: Run, on view: ScriptTableView, with result: ProcedureResult?) {
         view.close()
-        guard isWanted(run) else { return releaseScriptThread() }
+        guard isStillCurrent(run) else { return releaseScriptThread() }
         let usage = view.usage
         if let result, usage.failure == nil, !result.wasInterrupted { return proposeEffects(of: result, run, usage) }
         let onlyTime = Preconditions(time: view.time)
@@ -229,7 +230,7 @@ final class SlowProcedureRunner {
         case .lockedByUndecidedTransaction?: answerWithError(run.waiter, CommandFailure.undecided.errorText, or: .undecided)
         case .keyMovedToOtherShard(let key)?:
             propose(run.call.alwaysFailingTransaction(naming: key), of: run, Preconditions(time: usage.preconditions.time))
-        case .unreadable?, nil: answerWithError(run.waiter, Self.unreadableText)
+        case .unreadable?, nil: answerWithError(run.waiter, Self.tableUnreadableError)
         }
     }
 
@@ -238,11 +239,11 @@ final class SlowProcedureRunner {
         let effects = result.writesAndReply
         if case .longTransaction(let long) = run.call.body,
             long.usesWholeDatabase
-                || !replica.limits.allowsLoggedOutcome(
+                || !replica.limits.mayLogOutcome(
                     byteCount: effects.reply?.count ?? 0, areReplicasNearby: replica.areAllFollowersNearby)
         {
             // Let each replica apply the transaction only if this run was short, since other clients would time out while they do.
-            if lastProgressAt - run.startedAt < procedureTimeout / 2 { return proposeWhole(long, of: run) }
+            if lastProgressAt - run.startedAt < procedureTimeout / 2 { return proposeOriginalTransaction(long, of: run) }
             answerWithError(run.waiter, CommandFailure.tooMuchWork.errorText, or: .tooMuchWork)
             return releaseScriptThread()
         }
@@ -254,14 +255,14 @@ final class SlowProcedureRunner {
         }
         failedAttempts.recordProposedRun(of: run.call, usage, at: lastProgressAt)
         guard !result.isSlowToEncode else { return proposeLargeResult(result, of: run, usage.preconditions) }
-        propose(result.transactionWithReadChecks, of: run, usage.preconditions, written: result.writtenStrings)
+        propose(result.transactionWithReadChecks, of: run, usage.preconditions, written: result.writtenRowsIfAllStrings)
         releaseScriptThread()
     }
 
     /// Proposes the transaction itself instead of its effects. The next slow run starts only once it is applied, so others get a turn.
-    private func proposeWhole(_ long: LongTransaction, of run: Run) {
+    private func proposeOriginalTransaction(_ long: LongTransaction, of run: Run) {
         lastProgressAt = replica.timing.now
-        var entry = long.unrefusableEntry
+        var entry = long.entryWithoutLengthRefusal
         replica.expiry.refreshGroupClockTime(of: &entry)
         propose(entry, of: run.waiter, nil)
         releaseScriptThread()
@@ -275,7 +276,7 @@ final class SlowProcedureRunner {
         } completion: { [weak self] entry in
             guard let self else { return }
             replica.extendLeaseForLargeCommand(byteCount: entry.count)
-            if isWanted(run) {
+            if isStillCurrent(run) {
                 lastProgressAt = replica.timing.now
                 propose(entry, of: run.waiter, ProposalSummary(writingAllKeysAfter: run.call.previousSequenceInSession))
             }
@@ -293,7 +294,7 @@ final class SlowProcedureRunner {
     private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?]? = nil) {
         let entry = run.call.makeLogCommand(effects, preconditions, run.clockResetOffset, at: run.level).bytes
         replica.extendLeaseForLargeCommand(byteCount: entry.count)
-        guard isWanted(run) else { return }
+        guard isStillCurrent(run) else { return }
         let summary = written == nil ? nil : ProposalSummary(entry)
         summary?.writtenRows = written
         propose(entry, of: run.waiter, summary)

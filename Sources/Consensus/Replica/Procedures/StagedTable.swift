@@ -33,9 +33,9 @@ final class StagedTable: Rows {
         self.appliedRows = base
     }
 
-    var nextCollection: UInt64 { overlay.nextCollectionID }
+    var nextCollectionID: UInt64 { overlay.nextCollectionID }
 
-    func reserveCollection() -> UInt64 { exchange(&overlay.nextCollectionID, with: overlay.nextCollectionID + 1) }
+    func reserveCollectionID() -> UInt64 { exchange(&overlay.nextCollectionID, with: overlay.nextCollectionID + 1) }
 
     /// Drops the key's row and elements from the overlay, so that reads see those of the table again.
     func discardStagedRow(_ key: HashedKey) {
@@ -68,7 +68,9 @@ final class StagedTable: Rows {
         return row
     }
 
-    private func unexpiredRow(_ key: Key) throws -> FoundRow? { try row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 } }
+    private func unexpiredRow(_ key: Key) throws -> FoundRow? {
+        try row(of: key).flatMap { hasExpiryPassed($0.expiresAt, at: time) ? nil : $0 }
+    }
 
     func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
         guard let value = try unexpiredRow(key)?.string() else { return nil }
@@ -87,7 +89,7 @@ final class StagedTable: Rows {
         let staged = overlay.rows[HashedKey(key)].map { row in
             row.map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) }
         }
-        return try (staged ?? appliedRows.state(of: key)).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
+        return try (staged ?? appliedRows.state(of: key)).flatMap { hasExpiryPassed($0.expiresAt, at: time) ? nil : $0 }
     }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
@@ -135,7 +137,7 @@ final class StagedTable: Rows {
     }
 
     func put(_ key: Key, _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
-        if collection.id == nextCollection { overlay.nextCollectionID += 1 }
+        if collection.id == nextCollectionID { overlay.nextCollectionID += 1 }
         let expiresAt = try expiryTime(expiry, of: key)
         var stored = collection
         // If a hash has fields that expire, its stored row also encodes the key's own expiry. Encode it so here, since a script's log entry
@@ -178,7 +180,7 @@ final class StagedTable: Rows {
     // These four are required by `Rows`, and do nothing here. `LogTail` sets `time` directly. Only flushes and key transfers call the other
     // three, and those are never run in advance.
     func advance(to time: UInt64) {}
-    func forgetTime() {}
+    func clearTime() {}
     func removeAll() {}
     func hide(_ flushed: FlushedRows) {}
 }

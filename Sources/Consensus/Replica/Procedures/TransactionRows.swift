@@ -3,7 +3,7 @@ import DecreeRows
 import DecreeShardState
 
 /// The rows that a procedure reads, whether it runs on the table's thread or on the slow-script thread.
-protocol KeyedRows {
+protocol ProcedureRowSource {
     var time: UInt64 { get }
     var featureLevel: UInt16 { get }
     func row(of key: Key) throws -> FoundRow?
@@ -12,35 +12,35 @@ protocol KeyedRows {
     func answer(_ query: Query) throws -> Outcome
 }
 
-extension ScriptTableView: KeyedRows {}
+extension ScriptTableView: ProcedureRowSource {}
 
-extension BudgetedRows: KeyedRows {
+extension BudgetedRows: ProcedureRowSource {
     var time: UInt64 { expiryClockMilliseconds }
 }
 
 /// The rows on which the leader runs a `LongTransaction`.
 struct TransactionRows: ReadableRows {
     /// The rows of the keys that the transaction names. They become the conditions of its log entry.
-    private(set) var named: [ProcedureResult.KeyAndRow] = []
+    private(set) var namedRows: [ProcedureResult.KeyAndRow] = []
     let count: UInt64
     let others: OtherDatabaseKeyCounts
     let ttlCounts: TTLCounts
     let largestID: UInt64
 
     private var rowsByKey: [Key: FoundRow?] = [:]
-    private let source: any KeyedRows
+    private let source: any ProcedureRowSource
     private let keyspace: ScriptTableView?
 
     /// Reads the rows of `keys` from `source`. `keyspace` supplies all other rows, for a transaction that uses a whole database.
-    init(_ keys: [Key], in source: some KeyedRows, keyspace: ScriptTableView?) throws {
+    init(_ keys: [Key], in source: some ProcedureRowSource, keyspace: ScriptTableView?) throws {
         self.source = source
         self.keyspace = keyspace
         (count, others, largestID) = try keyspace?.readKeyspace { ($0.count, $0.others, $0.largestID) } ?? (0, OtherDatabaseKeyCounts(), 0)
         ttlCounts = try keyspace?.readKeyspace { $0.ttlCounts } ?? TTLCounts()
         for key in keys where rowsByKey[key] == nil {
-            let row = try source.row(of: key).flatMap { isDue($0.expiresAt, at: source.time) ? nil : $0 }
+            let row = try source.row(of: key).flatMap { hasExpiryPassed($0.expiresAt, at: source.time) ? nil : $0 }
             rowsByKey[key] = .some(row)
-            named.append((key, row))
+            namedRows.append((key, row))
         }
     }
 
@@ -51,7 +51,7 @@ struct TransactionRows: ReadableRows {
 
     var time: UInt64 { source.time }
     /// Unused, since the overlay that takes the transaction's writes assigns the IDs of new collections itself.
-    var nextCollection: UInt64 { 0 }
+    var nextCollectionID: UInt64 { 0 }
 
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
         try rowsByKey[key] ?? readKeyspace { try $0.found(at: key, reading: byteCount) }

@@ -18,7 +18,7 @@ final class ClientQueries {
     private let backupRequests: BackupRequests
     private let changeReporting: KeyChangeReporting
     private let localClientPort: any ClientPort
-    private let messageTransport: Loopback
+    private let messageTransport: ServiceMessageRouter
     private lazy var watches = WatchRequests(
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
         deliverAnswer: { [weak self] in self?.deliver($0) })
@@ -28,7 +28,7 @@ final class ClientQueries {
 
     init(
         _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, _ backups: BackupRequests,
-        _ changes: KeyChangeReporting, localClientPort: any ClientPort, messageTransport: Loopback
+        _ changes: KeyChangeReporting, localClientPort: any ClientPort, messageTransport: ServiceMessageRouter
     ) {
         ownNodeID = settings.localNode
         remoteAnswerBytesMax = settings.limits.remoteReadAnswerBytesMax

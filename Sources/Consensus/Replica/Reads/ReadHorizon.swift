@@ -23,10 +23,10 @@ struct ReadHorizon: Sendable {
     /// Brings this value up to date with `status`. The replica calls this after each input to its Paxos state, so that no new read waits
     /// for too early a slot. A copy made before the update stays valid for the reads that had arrived by then.
     mutating func update(_ status: GroupStatus, entriesAfter: (Slot) -> [SlottedEntry]) {
-        guard status.horizon > status.chosenUpTo, status.readsUnder != nil else { return self = ReadHorizon(chosenUpTo: status.chosenUpTo) }
-        if leaderBallot != status.readsUnder {
+        guard status.horizon > status.chosenUpTo, status.readBallot != nil else { return self = ReadHorizon(chosenUpTo: status.chosenUpTo) }
+        if leaderBallot != status.readBallot {
             self = ReadHorizon(chosenUpTo: status.chosenUpTo)
-            leaderBallot = status.readsUnder
+            leaderBallot = status.readBallot
             possiblyChosenWrites = PossiblyChosenWrites()
         }
         guard status.horizon > lastPossiblyChosenSlot || status.chosenUpTo > chosenUpTo else { return }

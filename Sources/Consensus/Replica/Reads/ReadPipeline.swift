@@ -42,7 +42,7 @@ final class ReadPipeline {
 
     private static let windowSizeMax = 256
     /// Beyond this many started reads, only a `GET` may start. Any other read can occupy the table for milliseconds.
-    private static let costlyReadsWindowSize = 16
+    private static let expensiveReadsInFlightMax = 16
 
     init(id: ID?) { self.id = id }
 
@@ -50,7 +50,7 @@ final class ReadPipeline {
     var nextToStart: Read? {
         guard !isPaused, startedReadCount < reads.count, startedReadCount < windowSize else { return nil }
         let next = reads[startedReadCount]
-        guard startedReadCount >= Self.costlyReadsWindowSize else { return next }
+        guard startedReadCount >= Self.expensiveReadsInFlightMax else { return next }
         if case .get = next.query { return next } else { return nil }
     }
 

@@ -16,8 +16,8 @@ struct ReadQueue {
     /// The IDs of the clients' reads in all pipelines.
     private var clientQueryIDs: Set<QueryID> = []
     private var pipelinedReadCount = 0
-    /// The pipelines whose next read waits until the log up to the slot `needs` has been passed to the table, ascending by that slot.
-    private var pipelinesAwaitingSlot: Deque<(needs: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
+    /// The pipelines whose next read waits until the log up to the slot `requiredSlot` has been passed to the table, ascending by that slot.
+    private var pipelinesAwaitingSlot: Deque<(requiredSlot: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
     /// The started reads, in the order in which the table answers. The last ones have not been sent to it yet: their queries are in
     /// `queriesForNextBatch`.
     private var startedReads: Deque<ReadPipeline.StartedRead> = []
@@ -79,21 +79,23 @@ struct ReadQueue {
     // MARK: Waiting for log slots to reach the table
 
     mutating func awaitSlot(of read: Read, in pipeline: ReadPipeline) {
-        let before = pipelinesAwaitingSlot.lastIndex { $0.needs <= read.slotToAwait }
+        let before = pipelinesAwaitingSlot.lastIndex { $0.requiredSlot <= read.slotToAwait }
         pipelinesAwaitingSlot.insert((read.slotToAwait, read.ballotAtArrival, pipeline), at: before.map { $0 + 1 } ?? 0)
     }
 
     /// Removes and returns a pipeline that need not wait any longer: the log up to its read's slot has been passed to the table, or the
     /// ballot under which that read arrived has ended. Nil if there is none.
-    mutating func takeReadyPipeline(handedUpTo: Slot, under ballot: Ballot?) -> ReadPipeline? {
-        guard let first = pipelinesAwaitingSlot.first, first.needs <= handedUpTo || first.ballot != ballot else { return nil }
+    mutating func takeReadyPipeline(queuedForApplyUpTo: Slot, under ballot: Ballot?) -> ReadPipeline? {
+        guard let first = pipelinesAwaitingSlot.first, first.requiredSlot <= queuedForApplyUpTo || first.ballot != ballot else {
+            return nil
+        }
         return pipelinesAwaitingSlot.removeFirst().pipeline
     }
 
     // MARK: Reading the table
 
-    mutating func addToBatch(_ read: Read, as ticket: ReadPipeline.StartedRead) {
-        startedReads.append(ticket)
+    mutating func addToBatch(_ read: Read, as startedRead: ReadPipeline.StartedRead) {
+        startedReads.append(startedRead)
         queriesForNextBatch.append(read.query)
         if read.ballotAtArrival != nil { earliestReadTimeOfBatch = max(earliestReadTimeOfBatch ?? 0, read.earliestReadTimeMilliseconds) }
     }

@@ -50,7 +50,7 @@ final class ReplicaReads {
     }
 
     /// Retries the reads that wait for an entry which may never come, because this replica has stopped leading or has grown stale.
-    func retryStrandedReads() {
+    func retryReadsThatMayWaitForever() {
         if replica.status.leads == nil { retryReadsAwaitingExpiryEntry() }
         guard !queue.pipelinesAwaitingLocks.isEmpty else { return }
         replica.refreshLeaseIfQuiescent()
@@ -59,7 +59,7 @@ final class ReplicaReads {
 
     /// Starts the reads whose slot the table has been given, and refuses those whose ballot has ended.
     func advanceReadyPipelines() {
-        while let pipeline = queue.takeReadyPipeline(handedUpTo: replica.givenToTableUpTo, under: replica.status.readsUnder) {
+        while let pipeline = queue.takeReadyPipeline(queuedForApplyUpTo: replica.givenToTableUpTo, under: replica.status.readBallot) {
             advanceReadPipeline(pipeline)
         }
     }
@@ -71,8 +71,8 @@ final class ReplicaReads {
         let mayRead: Bool =
             !replica.isReadLeaseHolder
             || id.node == replica.group.identity.node && !query.needsLeader && replica.holdsLeaseAndKnowsGroupClock
-        guard mayRead, let ballot = replica.status.readsUnder else { return replica.onAnswer(.readRefused(id, replica.notLeaderRefusal)) }
-        guard expiry.canJudgeExpiry(for: query), replica.takesCommands else {
+        guard mayRead, let ballot = replica.status.readBallot else { return replica.onAnswer(.readRefused(id, replica.notLeaderRefusal)) }
+        guard expiry.knowsTimeForExpiry(for: query), replica.acceptsCommands else {
             return replica.onAnswer(.readRefused(id, .notLeader(nil)))
         }
         var read = Read(
@@ -95,7 +95,7 @@ final class ReplicaReads {
     /// Answers a short read from another node's client inline, under the lease. Returns nil, without any effect, if the read has to be
     /// queued with `start`, such as when it could overtake an earlier read of its connection.
     func answerInline(_ query: Query, in pipeline: ReadPipeline.ID) -> Outcome? {
-        guard replica.status.leads != nil, query.isOfClient, pipeline.connection != nil, !queue.mayHaveReads(in: pipeline),
+        guard replica.status.leads != nil, query.isFromClient, pipeline.connection != nil, !queue.mayHaveReads(in: pipeline),
             let outcome = replica.tableForLeaseReads?.answer(query)
         else { return nil }
         // Leave a failed read to the queue, which retries it if the failure is temporary.
@@ -124,7 +124,7 @@ final class ReplicaReads {
     /// If the table's thread is busy with other reads, which may be waiting for the disk, tries to answer this read on the current thread.
     /// Returns nil if the table is not busy, or can't answer that way.
     private func answerInlineIfTableIsBusy(_ read: Read) -> Outcome? {
-        guard queue.tableBusySince != nil, read.query.isOfClient else { return nil }
+        guard queue.tableBusySince != nil, read.query.isFromClient else { return nil }
         return table.answerInline(
             read.query,
             at: InlineReadRequirements(requiredAppliedSlot: replica.givenToTableUpTo, readTime: expiryClockAtArrival(of: read)))
@@ -147,7 +147,7 @@ final class ReplicaReads {
     private func startReads(of pipeline: ReadPipeline) -> Bool {
         var hasRefused = false
         while let read = pipeline.nextToStart {
-            if let ballot = read.ballotAtArrival, ballot != replica.status.readsUnder {
+            if let ballot = read.ballotAtArrival, ballot != replica.status.readBallot {
                 pipeline.startNext().record(.refusal(replica.notLeaderRefusal))
                 hasRefused = true
             } else if pipeline.hasHadLongRead, read.arrivedAt < timing.now - readWaitMax {
@@ -204,9 +204,9 @@ final class ReplicaReads {
         }
     }
 
-    private func addToTableReadBatch(_ read: Read, as ticket: ReadPipeline.StartedRead) {
+    private func addToTableReadBatch(_ read: Read, as startedRead: ReadPipeline.StartedRead) {
         if read.pinnedReadTime != nil { sendReadsToTable() }
-        queue.addToBatch(read, as: ticket)
+        queue.addToBatch(read, as: startedRead)
         if let time = read.pinnedReadTime { queue.sendBatch(to: table, at: time, now: timing.now) }
         // Send a full batch now, so that the table's thread reads while the event loop goes on taking requests.
         if queue.queriesForNextBatch.count >= ReadQueue.queriesPerTableBatch { sendReadsToTable() }
@@ -272,7 +272,7 @@ final class ReplicaReads {
     func deliverQuorumConfirmedReads() {
         while let (read, outcome) = queue.readsAwaitingLeadershipCheck.first {
             let leads = replica.status.leads == read.ballotAtArrival
-            guard !leads || replica.group.confirmedAt.map({ $0 >= read.arrivedAt }) == true else { return }
+            guard !leads || replica.group.quorumConfirmedAt.map({ $0 >= read.arrivedAt }) == true else { return }
             queue.readsAwaitingLeadershipCheck.removeFirst()
             if leads { deliver(outcome, to: read.requester) } else { refuse(read, replica.notLeaderRefusal) }
         }
@@ -294,9 +294,9 @@ final class ReplicaReads {
         }
     }
 
-    private func recordReadResult(_ result: Read.Result, for ticket: ReadPipeline.StartedRead) {
-        ticket.record(result)
-        advanceReadPipeline(ticket.pipeline)
+    private func recordReadResult(_ result: Read.Result, for startedRead: ReadPipeline.StartedRead) {
+        startedRead.record(result)
+        advanceReadPipeline(startedRead.pipeline)
     }
 
     /// Runs `body`, which records the results of reads, with an up-to-date lease. Afterwards it asks a quorum to confirm leadership if one
@@ -330,8 +330,8 @@ final class ReplicaReads {
     }
 
     private func recordLongReadResult(_ result: Read.Result) {
-        guard let ticket = queue.runningLongRead.take() else { violated("the table answers only a long read that it was given") }
-        ticket.pipeline.resumeAfterLongRead()
-        recordReadResult(result, for: ticket)
+        guard let startedRead = queue.runningLongRead.take() else { violated("the table answers only a long read that it was given") }
+        startedRead.pipeline.resumeAfterLongRead()
+        recordReadResult(result, for: startedRead)
     }
 }

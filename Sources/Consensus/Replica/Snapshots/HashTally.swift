@@ -22,7 +22,7 @@ struct HashTally: Hashable {
 
     /// Returns the hash that a quorum has reported, or nil if there is none. Tables that were copied from a peer's snapshot do not count,
     /// unless all voters have the same hash: then no other table is left to compare with.
-    func agreedHash(_ electorate: TableHashVoters) -> UInt64? {
+    func agreedHash(_ electorate: VoterSet) -> UInt64? {
         let counted = votes.filter { electorate.voters.contains($0.node) }
         if let first = counted.first, counted.count == electorate.voters.count, counted.allSatisfy({ $0.hash == first.hash }) {
             return first.hash
@@ -36,7 +36,7 @@ struct HashTally: Hashable {
 }
 
 /// The replicas whose table hashes are compared, and how many of them make a quorum. They are voters of the newest Paxos configuration.
-package struct TableHashVoters: Hashable, Sendable {
+package struct VoterSet: Hashable, Sendable {
     package let voters: [NodeID]
     package let quorumSize: Int
 

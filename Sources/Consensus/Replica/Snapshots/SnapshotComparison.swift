@@ -50,7 +50,7 @@ package struct SnapshotComparison: Hashable {
     }
 
     /// Returns the verdict, or the replicas that have to be asked for their hashes. Nil while it is too early for either.
-    package mutating func nextAction(_ electorate: TableHashVoters, at now: Instant) -> NextAction? {
+    package mutating func nextAction(_ electorate: VoterSet, at now: Instant) -> NextAction? {
         if let agreed = tally.agreedHash(electorate) {
             return .decided(agreed == localSnapshotHash.value ? .confirmedByQuorum : .contradictedByQuorum)
         }

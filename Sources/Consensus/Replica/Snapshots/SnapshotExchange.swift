@@ -15,7 +15,7 @@ final class SnapshotExchange {
     private let replica: Replica
     var peers: [NodeID]
     private let snapshotStorage: any SnapshotPort
-    private let messageTransport: Loopback
+    private let messageTransport: ServiceMessageRouter
     private var fetch: SnapshotFetch
     private var serving = SnapshotServing()
     /// Who has asked for each snapshot that storage is preparing, in the order in which storage answers.
@@ -46,7 +46,7 @@ final class SnapshotExchange {
         case localCaller((SnapshotOffer?) -> Void)
     }
 
-    init(_ replica: Replica, peers: [NodeID], snapshotStorage: any SnapshotPort, messageTransport: Loopback) {
+    init(_ replica: Replica, peers: [NodeID], snapshotStorage: any SnapshotPort, messageTransport: ServiceMessageRouter) {
         fetch = SnapshotFetch(supportedFeatureLevel: replica.group.settings.supportedLevel, isWitness: replica.isWitness)
         self.replica = replica
         self.peers = peers
@@ -56,7 +56,7 @@ final class SnapshotExchange {
 
     private var timing: any TimingPort { replica.timing }
     /// The replicas whose hashes a snapshot is compared with.
-    private var hashVoters: TableHashVoters? { replica.votersWithTables }
+    private var hashVoters: VoterSet? { replica.votersWithTables }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var fetchProgress: SnapshotFetch.Progress? { fetch.progress }
@@ -74,7 +74,7 @@ final class SnapshotExchange {
     func tick() {
         if fetch.isBackingOff {
             replica.step(.snapshotNotFound)
-            if replica.group.awaitsSnapshot == nil { fetch.end() }
+            if replica.group.snapshotNeeded == nil { fetch.end() }
         }
         perform(fetch.tick(at: timing.now))
         advanceComparisons()

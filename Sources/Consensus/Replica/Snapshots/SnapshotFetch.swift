@@ -18,7 +18,7 @@ package struct SnapshotFetch: Hashable {
     package static let backoffMax = TimeSpan.milliseconds(5000)
 
     /// After this many rounds without a snapshot, the replica tries to repair its table. That is 3 s if all peers answer.
-    private static let roundsBeforeRepair = 5
+    private static let failedRoundsBeforeTableRepair = 5
 
     package enum Action: Hashable {
         case reportNoPeerHasSnapshot
@@ -275,7 +275,7 @@ package struct SnapshotFetch: Hashable {
         let rounds = failedRequestCount / max(1, peers.count)
         let pause = min(Self.backoffMax, .milliseconds(Self.backoffMin.nanoseconds / 1_000_000 << min(Int64(rounds - 1), 8)))
         phase = .backingOff(until: now + pause)
-        return rounds == Self.roundsBeforeRepair ? [.reportNoPeerHasSnapshot] : []
+        return rounds == Self.failedRoundsBeforeTableRepair ? [.reportNoPeerHasSnapshot] : []
     }
 
     private func peerSortKey(_ node: NodeID, _ need: SnapshotNeed, _ leader: NodeID?) -> (Int, UInt16) {

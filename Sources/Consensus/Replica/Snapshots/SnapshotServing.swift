@@ -14,7 +14,7 @@ package struct SnapshotServing {
 
     /// How many copy steps of 1 MiB pass between two progress reports. A peer waits `SnapshotFetch.firstChunkTimeout` for each, so it turns
     /// to another replica if the copy is slower than 32 MiB/s.
-    private static let stepsPerProgressReport: Int = 64
+    private static let copyStepsPerProgressReport: Int = 64
 
     package enum Action: Hashable {
         /// Storage has to provide a snapshot at this slot or above. The caller has to report the result to `snapshotBecameReady`.
@@ -28,7 +28,7 @@ package struct SnapshotServing {
     private var peersByReadToken: [UInt64: NodeID] = [:]
     private var isSnapshotBeingPrepared = false
     private var lastReadToken: UInt64 = 0
-    private var makingStepCount: Int = 0
+    private var copyStepCount: Int = 0
 
     private struct Requester {
         let node: NodeID
@@ -66,8 +66,8 @@ package struct SnapshotServing {
 
     /// Counts a step in making a snapshot, and regularly reports progress to the waiting peers so that they don't time out.
     package mutating func snapshotMakingProgressed() -> [Action] {
-        makingStepCount += 1
-        guard makingStepCount.isMultiple(of: Self.stepsPerProgressReport) else { return [] }
+        copyStepCount += 1
+        guard copyStepCount.isMultiple(of: Self.copyStepsPerProgressReport) else { return [] }
         return requesters.filter { $0.requests.first?.slot == 0 }.map { .send(.snapshotInProgress, $0.node) }
     }
 

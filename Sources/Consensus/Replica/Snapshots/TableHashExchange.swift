@@ -11,13 +11,13 @@ final class TableHashExchange {
     private let replica: Replica
     private let table: any TablePort
     private let localClientPort: any ClientPort
-    private let messageTransport: Loopback
+    private let messageTransport: ServiceMessageRouter
     private var votes = TableHashVotes()
     /// The peers that have asked for a hash of the rows, in the order in which the table answers.
     private var peersAwaitingHash: Deque<NodeID> = []
     private(set) var newestOwnHash: TableHash?
 
-    init(_ replica: Replica, table: any TablePort, localClientPort: any ClientPort, messageTransport: Loopback) {
+    init(_ replica: Replica, table: any TablePort, localClientPort: any ClientPort, messageTransport: ServiceMessageRouter) {
         self.replica = replica
         self.table = table
         self.localClientPort = localClientPort
@@ -63,7 +63,7 @@ final class TableHashExchange {
     }
 
     /// Asks the table for the hash that its rows had at `slot`. The peer `node` needs it to verify its snapshot.
-    func hashRows(at slot: Slot, for node: NodeID) {
+    func requestRowsHash(at slot: Slot, for node: NodeID) {
         guard !replica.isWitness, peersAwaitingHash.count < Self.pendingHashRequestsMax else { return }
         peersAwaitingHash.append(node)
         table.requestTableHash(at: slot)

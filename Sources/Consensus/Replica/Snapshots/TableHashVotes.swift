@@ -42,7 +42,7 @@ package struct TableHashVotes: Hashable {
 
     package init() {}
 
-    package mutating func add(_ hash: TableHash, from node: NodeID, _ electorate: TableHashVoters, at now: Instant) -> VoteResult {
+    package mutating func add(_ hash: TableHash, from node: NodeID, _ electorate: VoterSet, at now: Instant) -> VoteResult {
         var result = VoteResult()
         guard electorate.voters.contains(node), let index = indexOfVotes(of: hash.slot), votesBySlot[index].tally.add(hash, from: node)
         else {

@@ -39,7 +39,7 @@ struct CopyBacklog {
     private var changedKeys = UniqueQueue<[UInt8]>()
     /// Whether the last batch of changed keys emptied their queue, and no large collection has been copied from since. This shard stops
     /// serving the keys only after such a batch, since any unread changed key might be a large collection, which would prolong the outage.
-    private var didLastStepDrainChangedKeys: Bool = false
+    private var wereChangedKeysDrained: Bool = false
 
     var isInFirstPass: Bool { if case .complete = firstPassState { false } else { true } }
 
@@ -101,7 +101,7 @@ struct CopyBacklog {
             return continueCopy(of: [growing])
         }
         if largeCollections.elementsToRecopyCount > sizes.elementsPerStep.itemsPerBatch { return takeChangedElements(sizes) }
-        if changedKeys.count > (didLastStepDrainChangedKeys ? sizes.keysPerStep.itemsPerBatch : 0) { return takeChangedKeys(sizes) }
+        if changedKeys.count > (wereChangedKeysDrained ? sizes.keysPerStep.itemsPerBatch : 0) { return takeChangedKeys(sizes) }
         // What is left takes only one or two more batches, so it can be copied while no shard serves the keys.
         if !isHandedOver { return .handOverKeys }
         if !changedKeys.isEmpty { return takeChangedKeys(sizes) }
@@ -117,13 +117,13 @@ struct CopyBacklog {
 
     private mutating func takeChangedKeys(_ sizes: TransferBatchSizes) -> Step {
         let keys = changedKeys.removeFirst(atMost: sizes.keysPerStep.itemsPerBatch)
-        didLastStepDrainChangedKeys = changedKeys.isEmpty
+        wereChangedKeysDrained = changedKeys.isEmpty
         if case .scanEnded(let count) = firstPassState { firstPassState = .scanEnded(changedKeyCount: max(count - keys.count, 0)) }
         return .read(.rowsOfKeys(keys))
     }
 
     private mutating func continueCopy(of parts: [LargeCollectionCopies.ElementRangeToCopy]) -> Step {
-        didLastStepDrainChangedKeys = false
+        wereChangedKeysDrained = false
         return .read(.collectionRanges(parts))
     }
 

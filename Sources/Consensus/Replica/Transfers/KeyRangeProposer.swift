@@ -72,7 +72,7 @@ final class KeyRangeProposer {
     func tick() {
         guard !isCurrentRangeInLog else { return }
         // A follower with a read lease runs read-only scripts, so it too has to find out whether the log has a key range.
-        let readLeaseBallot = limitsScriptsToPreMergeRange ? replica.status.readsUnder : nil
+        let readLeaseBallot = limitsScriptsToPreMergeRange ? replica.status.readBallot : nil
         let current = replica.status.level >= .floor ? replica.status.leads ?? readLeaseBallot : nil
         if current != leaderBallot {
             leaderBallot = current
@@ -102,7 +102,7 @@ final class KeyRangeProposer {
     private func initialRangeCommand() -> TransferCommand? {
         func command(_ departures: [KeyTransfer]) -> TransferCommand? {
             if awaitsKeysFromSplit { return .claim(configuredBounds, isAwaited: true) }
-            return isDirectoryClaimed ? .establish(KeyTransfers(first: configuredBounds, departures: departures)) : nil
+            return isDirectoryClaimed ? .restoreRanges(KeyTransfers(first: configuredBounds, departures: departures)) : nil
         }
         guard let history = settings.splitAndMergeHistory, !awaitsKeysFromSplit || settings.shard.target != nil else { return command([]) }
         let now = replica.timing.now
@@ -114,7 +114,7 @@ final class KeyRangeProposer {
             return nil
         }
         return movedKeysInquiry?.haveAllKeysMovedAway == true
-            ? .establish(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
+            ? .restoreRanges(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
     }
 
     private func proposeRangeUnlessInLog(_ transfers: KeyTransfers?) {
@@ -122,7 +122,7 @@ final class KeyRangeProposer {
         if let own = transfers.incoming {
             hasAnyRangeInLog = true
             applySettings(settings)
-            isCurrentRangeInLog = awaitsKeysFromSplit || !own.isFirstRange || own.keys == configuredBounds && own.stage == .finished
+            isCurrentRangeInLog = awaitsKeysFromSplit || !own.isInitialRange || own.keys == configuredBounds && own.stage == .finished
             guard !isCurrentRangeInLog else { return deadline = .distantFuture }
             // Change the logged range only once all peers are connected. A peer connects only if it has the same configured ranges, and has
             // checked at its start that none of its stored keys falls outside them.

@@ -56,7 +56,7 @@ package final class KeySender {
     /// The function libraries (`FUNCTION LOAD`) that the current attempt has sent to the receiver.
     private var sentLibraries: [FunctionLibrary]?
     /// Whether the receiver's feature level lets it keep count of the copied keys.
-    private var receiverRecordsSizes: Bool = false
+    private var canReceiverCountKeys: Bool = false
 
     /// `clientWriteDelayMax` is the longest time for which a client's write is delayed so that the copy can catch up.
     package init(
@@ -118,7 +118,7 @@ package final class KeySender {
     }
 
     /// Stops the transfer for good. This changes only the state in memory: the cancellation has to be in the log already.
-    func markAsCalledOff() {
+    func markAsCancelled() {
         replicatedStage = .calledOff
         stop()
     }
@@ -173,13 +173,13 @@ package final class KeySender {
 
     private func readReceiverLevel(then: @escaping () -> Void) {
         requests.readReceiver(.featureLevel) { [self] outcome in
-            if case .integer(let level) = outcome { receiverRecordsSizes = level >= FeatureLevel.v8.rawValue }
+            if case .integer(let level) = outcome { canReceiverCountKeys = level >= FeatureLevel.v8.rawValue }
             then()
         }
     }
 
     private func prepareReceiver() {
-        let keepsSizes = endpoints.isMerge && receiverRecordsSizes
+        let keepsSizes = endpoints.isMerge && canReceiverCountKeys
         writeToReceiver(.prepare(attempt: attemptNumber, movingKeys, keepsSizes: keepsSizes)) { [self] outcome in
             guard outcome != .failed(.locked) else { return scheduleNewAttempt() }
             if outcome == .integer(1) {
@@ -189,7 +189,7 @@ package final class KeySender {
                 return beginDeletion()
             }
             guard replicatedStage == .handingOver else { return beginCopy() }
-            requests.writeToOwnShard(.takeBack(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] _ in
+            requests.writeToOwnShard(.resumeServing(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] _ in
                 replicatedStage = .copying
                 beginCopy()
             }
@@ -334,8 +334,8 @@ package final class KeySender {
             violated("the receiver opens only after the hand-over, and with all rows that were read")
         }
         let command: TransferCommand = .open(
-            attempt: attemptNumber, time: max(time, endpoints.groupClockMilliseconds()), slotsBefore: slotsUsed,
-            recordsSizes: receiverRecordsSizes)
+            attempt: attemptNumber, time: max(time, endpoints.groupClockMilliseconds()), sourceSlotCount: slotsUsed,
+            recordsSizes: canReceiverCountKeys)
         writeToReceiver(command) { [self] _ in beginDeletion() }
     }
 

@@ -130,11 +130,11 @@ final class KeySenders {
     }
 
     /// Cancels a split for good. That is refused once this shard has stopped serving the keys.
-    func callOffSplit(_ receiver: ShardID, completion: @escaping (AdministrationReply) -> Void) {
+    func cancelSplit(_ receiver: ShardID, completion: @escaping (AdministrationReply) -> Void) {
         replicaServices.execute(.mutation(.transfer(.callOff(receiver: receiver.rawValue))), false) { [weak self] reply in
             switch reply {
             case .outcome(.done):
-                self?.senders.first { $0.transferLink == .split(to: receiver.rawValue) }?.markAsCalledOff()
+                self?.senders.first { $0.transferLink == .split(to: receiver.rawValue) }?.markAsCancelled()
                 completion(.done)
             case .outcome(.integer(Int64(KeyTransfer.Stage.handingOver.rawValue))):
                 completion(.busy("its keys are being handed over; try again"))

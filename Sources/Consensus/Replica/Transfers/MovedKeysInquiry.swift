@@ -15,7 +15,7 @@ final class MovedKeysInquiry {
 
         func progress(at receiver: KeyTransfers) -> ReceiverProgress {
             guard let own = receiver[mergeSourceShard.map { .mergeFrom($0.rawValue) } ?? .first] else { return .notStarted }
-            return own.hasArrived ? .keysArrived : own.link == .first && own.isFirstRange ? .notStarted : .preparedToReceive
+            return own.hasArrived ? .keysArrived : own.link == .first && own.isInitialRange ? .notStarted : .preparedToReceive
         }
     }
 

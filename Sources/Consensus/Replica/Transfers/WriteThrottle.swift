@@ -8,7 +8,7 @@ struct WriteThrottle {
     private static let allowedWritesPerCopiedRow: Double = 0.75
     /// Writes are delayed only once the rows changed beyond the allowed rate would take more than this many batches to copy. So a short
     /// burst is not throttled.
-    private static let copyLagThatStartsThrottling: Double = 16
+    private static let throttlingThresholdInSteps: Double = 16
     /// Caps `copyLagInSteps`. Otherwise one huge command could keep writes throttled for an unbounded time.
     private static let copyLagInStepsMax: Double = 96
     private static let ineffectiveDelaysMax: Int = 3
@@ -50,7 +50,7 @@ struct WriteThrottle {
         }
         copyLagInSteps = max(copyLagInSteps - Self.allowedWritesPerCopiedRow, 0)
         delaysWritesUntil =
-            delaysWritesUntilLocksEnd || copyLagInSteps > Self.copyLagThatStartsThrottling && !isThrottlingIneffective
+            delaysWritesUntilLocksEnd || copyLagInSteps > Self.throttlingThresholdInSteps && !isThrottlingIneffective
             ? delaysWritesUntil ?? now + writeDelayMax : nil
     }
 

@@ -140,7 +140,7 @@ final class TransactionRecovery {
     }
 
     private func collectVotes(_ others: [String], about open: OpenTransaction) {
-        var votes = Votes(on: open.id, of: open.participants.map(\.shard))
+        var votes = VoteTally(on: open.id, of: open.participants.map(\.shard))
         votes.add(.prepared(slot: open.slot, outcomes: nil), of: ownShardName)
         sendAndCollectOutcomes(.ask(open.id), for: open, at: others) { [weak self] outcomes in
             for (name, outcome) in outcomes { votes.add(Vote(outcome), of: name) }

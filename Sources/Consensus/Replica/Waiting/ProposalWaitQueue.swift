@@ -44,11 +44,11 @@ final class ProposalWaitQueue {
         let waitingSince: Instant
         fileprivate(set) var state: State
         /// Whether the script has exceeded its instruction limit on the table's thread, and so has to run on the thread for slow scripts.
-        var needsSlowScriptThread: Bool { slowScriptTurn != 0 }
+        var needsSlowScriptThread: Bool { slowScriptQueueNumber != 0 }
         /// Orders the scripts that wait for that thread. A connection's next script gets its number only when the one before it has run, so
         /// connections take turns.
-        fileprivate var slowScriptTurn: UInt64 = 0
-        /// Whether the script holds up all writes while it runs, and all entries that would expire keys (`ScriptClaim`).
+        fileprivate var slowScriptQueueNumber: UInt64 = 0
+        /// Whether the script holds up all writes while it runs, and all entries that would expire keys (`ScriptKeyClaim`).
         fileprivate(set) var isExclusive: Bool = false
         /// The time limit of the script's latest run on that thread.
         fileprivate(set) var timeLimit: ScriptTimeLimit?
@@ -103,7 +103,7 @@ final class ProposalWaitQueue {
     /// has run, even if it has left this queue. Otherwise new transactions could lock the keys again ahead of each script of a pipeline.
     private var scriptsDelayedByLocks: [CommandID: ProposalSummary] = [:]
     private(set) var runningScript: Waiter?
-    private var lastSlowScriptTurn: UInt64 = 0
+    private var lastSlowScriptQueueNumber: UInt64 = 0
     /// The key ranges that a split or merge is copying to another shard, and whose writes wait so that the copy can catch up.
     private var rangesWithPausedWrites: [KeyBounds] = []
     /// Whether a waiter may have become ready, so that `takeReadyProposals` has to check them all again.
@@ -161,8 +161,8 @@ final class ProposalWaitQueue {
         let waiter = known ?? insert(&proposal, state)
         waiter.summary.readWriteSet.formUnion(met)
         if state == .awaitsSlowScriptThread, !waiter.needsSlowScriptThread {
-            lastSlowScriptTurn += 1
-            waiter.slowScriptTurn = lastSlowScriptTurn
+            lastSlowScriptQueueNumber += 1
+            waiter.slowScriptQueueNumber = lastSlowScriptQueueNumber
         }
         // A script that was already waiting, as for locks, keeps holding up writes to its keys while it waits for the slow-script thread.
         setState(known != nil && state == .awaitsSlowScriptThread ? .retryingScript : state, of: waiter)
@@ -257,7 +257,7 @@ final class ProposalWaitQueue {
     /// The script whose turn it is on the slow-script thread.
     var nextSlowScript: Waiter? {
         waiters.lazy.filter { $0.needsSlowScriptThread && ($0.state == .awaitsSlowScriptThread || $0.state == .retryingScript) }
-            .min { $0.slowScriptTurn < $1.slowScriptTurn }
+            .min { $0.slowScriptQueueNumber < $1.slowScriptQueueNumber }
     }
 
     /// Marks the script as running. Later writes to `keys` wait until it has ended.

@@ -14,11 +14,11 @@ final class ClientProposals {
     private let transactionRecovery: TransactionRecovery
     private let procedurePort: any ProcedurePort
     private let table: any TablePort
-    private let loopback: Loopback
+    private let messageTransport: ServiceMessageRouter
 
     init(
         _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, procedures: any ProcedurePort,
-        table: any TablePort, loopback: Loopback
+        table: any TablePort, messageTransport: ServiceMessageRouter
     ) {
         localNode = settings.localNode
         procedureTimeout = settings.cluster.procedureTimeout
@@ -26,7 +26,7 @@ final class ClientProposals {
         self.transactionRecovery = transactions
         procedurePort = procedures
         self.table = table
-        self.loopback = loopback
+        self.messageTransport = messageTransport
     }
 
     // MARK: Receiving commands from the nodes
@@ -47,7 +47,7 @@ final class ClientProposals {
         }
         // A session's first command may come from a node that does not know the group's feature level yet, so tell it.
         if sequence == 1, origin != localNode, replica.status.leads != nil {
-            loopback.send(.level(replica.status.level.rawValue), to: origin)
+            messageTransport.send(.level(replica.status.level.rawValue), to: origin)
         }
         if SessionCommand.isProcedure(command) {
             lazyProcedureScheduler.enqueue(from: origin, previous: previous, command, isHeld: holdsScripts())
@@ -66,7 +66,7 @@ final class ClientProposals {
         if replica.proposals.waitQueue.beginTimeoutCheckIfDue() {
             procedureScheduler?.checkDeadlines()
             for proposal in replica.proposals.waitQueue.takeProposalsDueForWaitNotice() {
-                loopback.send(.waiting(session: proposal.session, sequence: proposal.sequence), to: proposal.origin)
+                messageTransport.send(.waiting(session: proposal.session, sequence: proposal.sequence), to: proposal.origin)
             }
         }
         replica.proposals.enqueueReadyWaiters()
@@ -100,10 +100,10 @@ final class ClientProposals {
         // Every replica applies the command, but only two answer it: the replica on the sending node, from its own table, and the leader.
         let origin = NodeID(rawValue: command.session.node)
         guard command.session != .none, isLeader || origin == localNode else { return }
-        loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
+        messageTransport.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
     }
 
     func refuse(session: SessionID, sequence: UInt64, _ refusal: Refusal, to origin: NodeID) {
-        loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
+        messageTransport.send(.refused(session: session, sequence: sequence, refusal), to: origin)
     }
 }

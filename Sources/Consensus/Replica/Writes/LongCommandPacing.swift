@@ -6,8 +6,8 @@ import DecreePaxos
 struct LongCommandPacing {
     /// If the round trip to the quorum is long, the number of steps in flight is that round trip divided by this. With only one in flight,
     /// the table would be idle most of the time. With this many, the steps delay other commands by at most one round trip.
-    private static let pipelinedStepSpacing: TimeSpan = .milliseconds(10)
-    private static let distantQuorumPipelineDepths: ClosedRange<Int> = 3...16
+    private static let roundTripPerStepInFlight: TimeSpan = .milliseconds(10)
+    private static let stepsInFlightRange: ClosedRange<Int> = 3...16
 
     /// Whether the table has unfinished long commands that need another step, as it last reported. Followers' tables report this too, so it
     /// is already known when a follower becomes leader.
@@ -39,8 +39,8 @@ struct LongCommandPacing {
 
     private static func stepsInFlightMax(_ roundTrip: TimeSpan) -> Int {
         min(
-            max(Int(roundTrip.nanoseconds / pipelinedStepSpacing.nanoseconds), distantQuorumPipelineDepths.lowerBound),
-            distantQuorumPipelineDepths.upperBound)
+            max(Int(roundTrip.nanoseconds / roundTripPerStepInFlight.nanoseconds), stepsInFlightRange.lowerBound),
+            stepsInFlightRange.upperBound)
     }
 
     mutating func recordEntriesGivenToTable(_ timing: any TimingPort) {

@@ -237,7 +237,7 @@ final class ProposalQueue {
             guard proposal.procedureToRun == nil else { return nil }
             let summary = proposal.summarize()
             guard summary.writtenRows == nil || !readsUnappliedRows else { return nil }
-            let isInTheWay = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.shares(keys)
+            let isInTheWay = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.sharesReads(keys)
             return isInTheWay || proposal.id == predecessor ? summary : nil
         }
         for index in queued.indices.reversed() { if let found = writer(&queued[index]) { return found } }

@@ -112,7 +112,8 @@ struct BitFieldOperation: Hashable, Sendable {
     func apply(to value: inout StringValue) -> Int64? {
         let previous = field.number(in: value)
         guard action != .get else { return previous }
-        guard let stored = action == .set ? field.fitting(number, overflow) : field.fitting(previous, plus: number, overflow) else {
+        guard let stored = action == .set ? field.numberToStore(number, overflow) : field.numberToStore(previous, plus: number, overflow)
+        else {
             return nil
         }
         field.store(stored, in: &value)
@@ -129,7 +130,7 @@ struct BitFieldOperation: Hashable, Sendable {
     var isSetBit: Bool { self == BitFieldOperation(field: BitField(offset: field.offset), action: .set, number: number & 1) }
 
     /// The operation as arguments of `BITFIELD`. Each write states its overflow mode, or it would inherit that of an earlier write.
-    var words: CommandText {
+    var commandWords: CommandText {
         let type = "\(field.isSigned ? "i" : "u")\(field.width)"
         let target: CommandText = "\(Bytes(type.utf8)) \(field.offset)"
         let rule: CommandText = overflow == .wrap ? "WRAP" : overflow == .saturate ? "SAT" : "FAIL"
@@ -138,26 +139,27 @@ struct BitFieldOperation: Hashable, Sendable {
 }
 
 extension BitField {
-    private var smallest: Int64 { isSigned ? -1 << (Int64(width) - 1) : 0 }
-    private var largest: Int64 { isSigned ? ~smallest : Int64(UInt64.max >> (64 - UInt64(width))) }
+    private var minimumValue: Int64 { isSigned ? -1 << (Int64(width) - 1) : 0 }
+    private var maximumValue: Int64 { isSigned ? ~minimumValue : Int64(UInt64.max >> (64 - UInt64(width))) }
 
     /// Returns the number to store for `number`. Returns nil if it does not fit and `overflow` is `fail`.
-    fileprivate func fitting(_ number: Int64, _ overflow: BitFieldOperation.Overflow) -> Int64? {
+    fileprivate func numberToStore(_ number: Int64, _ overflow: BitFieldOperation.Overflow) -> Int64? {
         // For an unsigned field, Redis treats a negative number as a large one.
-        let isAbove = number > largest || (!isSigned && number < 0)
-        return fitting(number, isAbove: isAbove, isBelow: number < smallest, overflow)
+        let isAbove = number > maximumValue || (!isSigned && number < 0)
+        return numberToStore(number, isAbove: isAbove, isBelow: number < minimumValue, overflow)
     }
 
-    fileprivate func fitting(_ number: Int64, plus amount: Int64, _ overflow: BitFieldOperation.Overflow) -> Int64? {
+    fileprivate func numberToStore(_ number: Int64, plus amount: Int64, _ overflow: BitFieldOperation.Overflow) -> Int64? {
         let (sum, wraps) = number.addingReportingOverflow(amount)
-        return fitting(sum, isAbove: wraps ? amount > 0 : sum > largest, isBelow: wraps ? amount < 0 : sum < smallest, overflow)
+        return numberToStore(
+            sum, isAbove: wraps ? amount > 0 : sum > maximumValue, isBelow: wraps ? amount < 0 : sum < minimumValue, overflow)
     }
 
-    private func fitting(_ number: Int64, isAbove: Bool, isBelow: Bool, _ overflow: BitFieldOperation.Overflow) -> Int64? {
+    private func numberToStore(_ number: Int64, isAbove: Bool, isBelow: Bool, _ overflow: BitFieldOperation.Overflow) -> Int64? {
         guard isAbove || isBelow else { return number }
         return switch overflow {
         case .wrap: self.number(UInt64(bitPattern: number))
-        case .saturate: isAbove ? largest : smallest
+        case .saturate: isAbove ? maximumValue : minimumValue
         case .fail: nil
         }
     }

@@ -86,7 +86,7 @@ struct ChangeBits: WriteOperation {
 
     var redisCommand: CommandText {
         guard operations.count == 1, let only = operations.first, only.isSetBit else {
-            return "BITFIELD \(key: key) \(each: operations, \.words)"
+            return "BITFIELD \(key: key) \(each: operations, \.commandWords)"
         }
         return "SETBIT \(key: key) \(only.field.offset) \(only.number)"
     }
@@ -109,13 +109,13 @@ struct CombineBits: WriteOperation {
             throw RequestError("ERR BITOP NOT must be called with a single source key.")
         }
         let destination = try request.key(2)
-        let sources = needed(try request.keys(from: 3), for: operation)
+        let sources = withoutRedundantSources(try request.keys(from: 3), for: operation)
         return .write(CombineBits(operation: operation, destination: destination, sources: sources), .integer)
     }
 
     /// Drops repeated sources that do not affect the result. Otherwise a short command could make every replica read a long value thousands
     /// of times.
-    private static func needed(_ sources: [Key], for operation: BitwiseOperation) -> [Key] {
+    private static func withoutRedundantSources(_ sources: [Key], for operation: BitwiseOperation) -> [Key] {
         var counts: [Key: Int] = [:]
         for source in sources { counts[source, default: 0] += 1 }
         return sources.flatMap { source -> [Key] in

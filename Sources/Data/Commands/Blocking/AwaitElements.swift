@@ -26,10 +26,10 @@ package struct AwaitElements: ReadOperation, Hashable {
     }
 
     /// Whether the leader made this request itself, for no particular client, only to decide which clients to wake.
-    package var isHint: Bool { arrival == 0 }
+    package var isLeadersOwnRequest: Bool { arrival == 0 }
 
     /// Whether serving the client consumes an element. A plain stream read leaves the entry for other clients.
-    package var takesElement: Bool { if case .entries = awaited { false } else { true } }
+    package var consumesElement: Bool { if case .entries = awaited { false } else { true } }
 
     private var kind: Collection.Kind { if case .elements(let kind) = awaited { kind } else { .stream } }
     private var ids: [StreamID] { if case .entries(let ids) = awaited { ids } else { [] } }

@@ -32,7 +32,7 @@ package final class AnyWrite: Sendable {
     /// Runs one step of the write. Returns nil if more steps are needed.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         progress.workLeft -= 2 * Work.lookUp + Work.write
-        if let key = operation.changedHashKey, try !rows.drainDueFields(of: key, &progress, slot: context.slot) { return nil }
+        if let key = operation.changedHashKey, try !rows.drainExpiredFields(of: key, &progress, slot: context.slot) { return nil }
         return try operation.proceed(&progress, on: &rows, in: context)
     }
 }

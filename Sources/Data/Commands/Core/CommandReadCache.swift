@@ -2,16 +2,16 @@
 /// in memory only once, so it can be measured and refused.
 struct CommandReadCache<Name: Hashable, Value> {
     /// Caching starts once this many bytes have been read. Below that, repeated copies cost less than a dictionary.
-    private static var copiedBytesMax: Int { 1 << 20 }
+    private static var uncachedBytesMax: Int { 1 << 20 }
 
-    private var copiedBytes: Int = 0
-    private var known: [Name: Value] = [:]
+    private var uncachedByteCount: Int = 0
+    private var cachedValues: [Name: Value] = [:]
 
     /// Returns the cached value, or calls `read`, which must return the same value for the same name.
     mutating func value(of name: Name, byteCount: (Value) -> Int, read: () throws -> Value?) rethrows -> Value? {
-        if let value = known[name] { return value }
+        if let value = cachedValues[name] { return value }
         guard let value = try read() else { return nil }
-        if copiedBytes < Self.copiedBytesMax { copiedBytes += byteCount(value) } else { known[name] = value }
+        if uncachedByteCount < Self.uncachedBytesMax { uncachedByteCount += byteCount(value) } else { cachedValues[name] = value }
         return value
     }
 }

@@ -32,7 +32,7 @@ package final class CommandParser: Sendable {
 
     /// Parses a request. The caller must have checked the arity.
     package func parse(
-        _ command: DataCommand, _ arguments: Arguments, in database: Database, encodings: EncodingBounds = .standard
+        _ command: DataCommand, _ arguments: Arguments, in database: Database, encodings: EncodingThresholds = .standard
     ) throws(RequestError) -> ParsedCommand {
         let request = CommandRequest(
             command: command, arguments: arguments, parser: self, encodings: encodings, database: database)
@@ -98,7 +98,7 @@ struct CommandRequest {
     let command: DataCommand
     let arguments: Arguments
     let parser: CommandParser
-    let encodings: EncodingBounds
+    let encodings: EncodingThresholds
     /// The database to which the keys returned by `key` belong.
     var database: Database
 
@@ -164,19 +164,19 @@ struct CommandRequest {
     /// Parses a TTL. Like Redis, it throws if the expiry time in milliseconds since 1970 overflows 64 bits.
     func timeToLive(_ index: Int, _ unit: TimeUnit) throws(RequestError) -> TimeToLive {
         let (number, overflows) = try integer(index).multipliedReportingOverflow(by: unit.isInSeconds ? 1000 : 1)
-        guard !overflows else { throw invalidTimeToLive }
-        if unit.isInstant { return .until(number) }
-        guard !number.addingReportingOverflow(Int64(parser.wallClockMicroseconds() / 1000)).overflow else { throw invalidTimeToLive }
+        guard !overflows else { throw invalidTTLError }
+        if unit.isAbsoluteTime { return .until(number) }
+        guard !number.addingReportingOverflow(Int64(parser.wallClockMicroseconds() / 1000)).overflow else { throw invalidTTLError }
         return .milliseconds(number)
     }
 
     func positiveTimeToLive(_ index: Int, _ unit: TimeUnit) throws(RequestError) -> TimeToLive {
         let timeToLive = try timeToLive(index, unit)
-        guard try integer(index) > 0 else { throw invalidTimeToLive }
+        guard try integer(index) > 0 else { throw invalidTTLError }
         return timeToLive
     }
 
-    var invalidTimeToLive: RequestError { RequestError("ERR invalid expire time in '\(name)' command") }
+    var invalidTTLError: RequestError { RequestError("ERR invalid expire time in '\(name)' command") }
 
     func word(_ index: Int) -> OptionWord { OptionWord(arguments: arguments, index: index) }
     func options(from index: Int) -> CommandOptions { CommandOptions(request: self, index: index) }
@@ -184,10 +184,10 @@ struct CommandRequest {
 
 /// The unit of a time argument: seconds or milliseconds, either relative to now or since 1970.
 enum TimeUnit: Sendable {
-    case seconds, milliseconds, instantInSeconds, instantInMilliseconds
+    case seconds, milliseconds, unixSeconds, unixMilliseconds
 
-    var isInstant: Bool { self == .instantInSeconds || self == .instantInMilliseconds }
-    var isInSeconds: Bool { self == .seconds || self == .instantInSeconds }
+    var isAbsoluteTime: Bool { self == .unixSeconds || self == .unixMilliseconds }
+    var isInSeconds: Bool { self == .seconds || self == .unixSeconds }
 }
 
 /// An argument that `switch` can match against a word, case-insensitively and without a copy.
@@ -240,7 +240,7 @@ struct CommandOptions {
     }
 
     mutating func timeUnit() -> TimeUnit? {
-        take("EX") ? .seconds : take("PX") ? .milliseconds : take("EXAT") ? .instantInSeconds : take("PXAT") ? .instantInMilliseconds : nil
+        take("EX") ? .seconds : take("PX") ? .milliseconds : take("EXAT") ? .unixSeconds : take("PXAT") ? .unixMilliseconds : nil
     }
 
     /// Takes `EX seconds`, `PX milliseconds`, `EXAT seconds` or `PXAT milliseconds` if one of them comes next.
@@ -253,7 +253,7 @@ struct CommandOptions {
     mutating func fieldTimeToLive() throws(RequestError) -> TimeToLive? {
         guard let unit = timeUnit() else { return nil }
         let index = try next()
-        guard try request.integer(index) >= 0 else { throw request.invalidTimeToLive }
+        guard try request.integer(index) >= 0 else { throw request.invalidTTLError }
         return try request.timeToLive(index, unit)
     }
 }

@@ -105,7 +105,7 @@ package struct ReplyForm: Sendable {
     }
 
     /// Returns a copy of this form that reports `failure` with a command-specific error text.
-    func explaining(_ failure: CommandFailure, as text: @autoclosure @escaping @Sendable () -> String) -> ReplyForm {
+    func withErrorText(_ failure: CommandFailure, as text: @autoclosure @escaping @Sendable () -> String) -> ReplyForm {
         ReplyForm { if case .failed(failure) = $0 { .error(text()) } else { make($0) } }
     }
 

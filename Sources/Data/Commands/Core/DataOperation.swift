@@ -252,7 +252,7 @@ extension WriteOperation {
     }
 
     package func text(_ quoted: Quoting) -> String {
-        let lists = collected()
+        let lists = keysAndStrings()
         return "\(name) \(quoted(lists.keys))" + (lists.strings.isEmpty ? "" : " " + quoted(lists.strings))
     }
 }

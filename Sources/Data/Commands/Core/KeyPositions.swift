@@ -17,10 +17,10 @@ package struct KeyPositions: Hashable, Sendable {
     package let runs: [Run]
 
     // The runs at fixed positions. Clients find the other keys through the `movablekeys` flag and each run's description.
-    private var fixed: [Run] { runs.filter { !$0.isCounted && !$0.isAfterStreams } }
-    package var first: Int { fixed.first?.first ?? 0 }
-    package var last: Int { fixed.last?.last ?? 0 }
-    package var step: Int { fixed.first?.step ?? 0 }
+    private var fixedRuns: [Run] { runs.filter { !$0.isCounted && !$0.isAfterStreams } }
+    package var first: Int { fixedRuns.first?.first ?? 0 }
+    package var last: Int { fixedRuns.last?.last ?? 0 }
+    package var step: Int { fixedRuns.first?.step ?? 0 }
 
     package static let none = KeyPositions(runs: [])
 

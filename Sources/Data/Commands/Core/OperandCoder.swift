@@ -12,7 +12,7 @@ package struct OperandCoder {
     fileprivate enum Task: Equatable {
         case write, read
         /// The passes of the collection layout: count the items of the three lists, write one list, or decode operands from all three.
-        case count, writeKeys, writeNumbers, writeStrings, distribute
+        case count, writeKeys, writeNumbers, writeStrings, assignDecoded
         case collect, summarize, findKeyUses
         case anchor(time: UInt64, zeroesPast: Bool)
     }
@@ -31,12 +31,12 @@ package struct OperandCoder {
     // These are optional because each command is visited several times, and even an unused empty array would cost an ARC release.
     fileprivate var writer: ByteWriter?
     fileprivate var lists: Lists?
-    /// The input being decoded. For `distribute` it holds only the numbers.
+    /// The input being decoded. For `assignDecoded` it holds only the numbers.
     fileprivate var reader = ByteReader(UnsafeRawBufferPointer(start: nil, count: 0))
     /// The key at the front of the entry. Nil once it has been visited.
     fileprivate var firstKey: Key?
-    /// For each list, the number of items that the `count` pass has seen, or the `distribute` pass has assigned.
-    fileprivate var taken: (keys: Int, numbers: Int, strings: Int) = (0, 0, 0)
+    /// For each list, the number of items that the `count` pass has seen, or the `assignDecoded` pass has assigned.
+    fileprivate var itemCounts: (keys: Int, numbers: Int, strings: Int) = (0, 0, 0)
     fileprivate var byteCount: Int = 0
     fileprivate var hasTTL: Bool = false
     /// The first decoding error. Later operands keep their previous values.
@@ -48,17 +48,17 @@ package struct OperandCoder {
         self.lists = lists
     }
 
-    private var isDecoding: Bool { task == .read || task == .distribute }
+    private var isDecoding: Bool { task == .read || task == .assignDecoded }
 
     // MARK: Keys and strings
 
     mutating func key(_ key: inout Key, _ access: KeyUse.Access) {
         switch task {
-        case .count: taken.keys += 1
+        case .count: itemCounts.keys += 1
         case .write, .writeKeys: if firstKey.take() == nil { writer?.write(counted: key) }
         case .read: if let first = firstKey.take() { key = first } else { string(&key) }
         case .collect: lists?.keys.append(key)
-        case .distribute: key = unwrapOrFail(firstKey.take() ?? lists?.keys.next(&taken.keys)) ?? key
+        case .assignDecoded: key = unwrapOrFail(firstKey.take() ?? lists?.keys.next(&itemCounts.keys)) ?? key
         case .summarize:
             byteCount += key.count + 3
             if firstKey == nil { firstKey = key } else if lists?.keys.append(key) == nil { lists = Lists(keys: [key]) }
@@ -72,18 +72,18 @@ package struct OperandCoder {
             for var one in all { key(&one, access) }
             return byteCount += isCollection ? 0 : 1
         }
-        guard task == .distribute else { return each(&all, []) { $0.key(&$1, access) } }
+        guard task == .assignDecoded else { return each(&all, []) { $0.key(&$1, access) } }
         all = firstKey.take().map { [$0] } ?? []
-        all += lists?.keys.rest(&taken.keys) ?? []
+        all += lists?.keys.rest(&itemCounts.keys) ?? []
     }
 
     mutating func string(_ bytes: inout Bytes) {
         switch task {
-        case .count: taken.strings += 1
+        case .count: itemCounts.strings += 1
         case .write, .writeStrings: writer?.write(counted: bytes)
         case .read: bytes = read { (reader) throws(CodingError) in try reader.readCounted() } ?? bytes
         case .collect: lists?.strings.append(bytes)
-        case .distribute: bytes = unwrapOrFail(lists?.strings.next(&taken.strings)) ?? bytes
+        case .assignDecoded: bytes = unwrapOrFail(lists?.strings.next(&itemCounts.strings)) ?? bytes
         case .summarize: byteCount += bytes.count + 3
         case .writeKeys, .writeNumbers, .findKeyUses, .anchor: break
         }
@@ -92,10 +92,10 @@ package struct OperandCoder {
     mutating func strings(_ all: inout [Bytes]) {
         switch task {
         case .collect: if lists?.strings.isEmpty == true { lists?.strings = all } else { lists?.strings += all }
-        case .distribute: all = lists?.strings.rest(&taken.strings) ?? []
+        case .assignDecoded: all = lists?.strings.rest(&itemCounts.strings) ?? []
         case .summarize: byteCount += all.reduce(isCollection ? 0 : 3) { $0 + $1.count + 3 }
         case .write, .read: each(&all, []) { $0.string(&$1) }
-        case .count: taken.strings += all.count
+        case .count: itemCounts.strings += all.count
         case .writeStrings: for bytes in all { writer?.write(counted: bytes) }
         case .writeKeys, .writeNumbers, .findKeyUses, .anchor: break
         }
@@ -105,7 +105,7 @@ package struct OperandCoder {
     mutating func strings(_ all: inout PackedStrings) {
         switch task {
         case .collect: lists?.packed = all
-        case .distribute: all = unwrapOrFail(lists?.packed) ?? all
+        case .assignDecoded: all = unwrapOrFail(lists?.packed) ?? all
         case .summarize: byteCount += all.byteCount
         case .writeStrings:
             guard var own = writer.take() else { return }
@@ -117,7 +117,7 @@ package struct OperandCoder {
 
     /// Visits an optional final string. Only for the collection layout.
     mutating func trailingString(_ bytes: inout Bytes?) {
-        if task == .distribute { bytes = lists?.strings.next(&taken.strings) } else if var present = bytes { string(&present) }
+        if task == .assignDecoded { bytes = lists?.strings.next(&itemCounts.strings) } else if var present = bytes { string(&present) }
     }
 
     // MARK: Numbers
@@ -126,9 +126,9 @@ package struct OperandCoder {
         switch task {
         case .write: writer?.write(number)
         case .read: number = read { (reader) throws(CodingError) in try reader.read(Number.self) } ?? number
-        case .count: taken.numbers += 1
+        case .count: itemCounts.numbers += 1
         case .writeNumbers: writer?.write(Int64(truncatingIfNeeded: number))
-        case .distribute:
+        case .assignDecoded:
             let wide = try? reader.read(Int64.self)
             number = unwrapOrFail(wide.flatMap { Number.bitWidth == 64 ? Number(truncatingIfNeeded: $0) : Number(exactly: $0) }) ?? 0
         case .summarize: byteCount += isCollection ? 8 : Number.bitWidth / 8
@@ -139,9 +139,9 @@ package struct OperandCoder {
     /// Visits all remaining numbers. Only for the collection layout.
     mutating func numbers(_ all: inout [Int64]) {
         switch task {
-        case .count: taken.numbers += all.count
+        case .count: itemCounts.numbers += all.count
         case .writeNumbers: for number in all { writer?.write(number) }
-        case .distribute: all = (0..<reader.remaining / 8).map { _ in (try? reader.read(Int64.self)) ?? 0 }
+        case .assignDecoded: all = (0..<reader.remaining / 8).map { _ in (try? reader.read(Int64.self)) ?? 0 }
         case .summarize: byteCount += 8 * all.count
         case .collect, .writeKeys, .writeStrings, .write, .read, .findKeyUses, .anchor: break
         }
@@ -149,7 +149,7 @@ package struct OperandCoder {
 
     /// Visits an optional number at the end of the numbers. Only for the collection layout.
     mutating func trailingNumber(_ value: inout Int64?) {
-        if task == .distribute { value = try? reader.read(Int64.self) } else if var present = value { number(&present) }
+        if task == .assignDecoded { value = try? reader.read(Int64.self) } else if var present = value { number(&present) }
     }
 
     mutating func flag(_ flag: inout Bool) {
@@ -199,7 +199,7 @@ package struct OperandCoder {
         items = []
         // No capacity is reserved, so a forged count is harmless: the input runs out first.
         let count = task == .read ? read { (reader) throws(CodingError) in try reader.readVarint() } ?? 0 : .max
-        while failure == nil, items.count < count, task == .read || !isExhausted {
+        while failure == nil, items.count < count, task == .read || !isInputConsumed {
             var item = blank
             operands(&self, &item)
             items.append(item)
@@ -212,9 +212,10 @@ package struct OperandCoder {
         if isDecoding, !condition, failure == nil { failure = .malformed(operand()) }
     }
 
-    fileprivate var isExhausted: Bool {
-        guard task == .distribute else { return firstKey?.isEmpty ?? true }
-        return firstKey == nil && reader.remaining == 0 && taken.keys == lists?.keys.count && taken.strings == lists?.strings.count
+    fileprivate var isInputConsumed: Bool {
+        guard task == .assignDecoded else { return firstKey?.isEmpty ?? true }
+        return firstKey == nil && reader.remaining == 0 && itemCounts.keys == lists?.keys.count
+            && itemCounts.strings == lists?.strings.count
     }
 
     private mutating func unwrapOrFail<Value>(_ value: Value?) -> Value? {
@@ -327,7 +328,7 @@ extension DataOperation {
     }
 
     /// Returns the keys, and the other non-numeric operands.
-    package func collected() -> (keys: [Key], strings: [Bytes]) {
+    package func keysAndStrings() -> (keys: [Key], strings: [Bytes]) {
         let lists = lists(for: .collect)
         return (lists.keys, lists.packed.map(Array.init) ?? lists.strings)
     }
@@ -345,10 +346,10 @@ extension DataOperation {
             if count != 0 { copy.operands(&coder) }
         }
         if code.isCollection {
-            write(.writeKeys, count: coder.taken.keys)
-            write(.writeNumbers, count: coder.taken.numbers)
+            write(.writeKeys, count: coder.itemCounts.keys)
+            write(.writeNumbers, count: coder.itemCounts.numbers)
             // Packed strings write their own count.
-            write(.writeStrings, count: code.packsStrings ? nil : coder.taken.strings)
+            write(.writeStrings, count: code.packsStrings ? nil : coder.itemCounts.strings)
         }
         if let filled = coder.writer.take() { writer = filled }
     }
@@ -356,7 +357,7 @@ extension DataOperation {
     /// Decodes an operation with this one's code from `reader`. `firstKey` is nil if the encoded operands include all keys.
     package func decoded(from reader: inout ByteReader, firstKey: Key?) throws(CodingError) -> Self {
         var copy = self
-        var coder = OperandCoder(code.isCollection ? .distribute : .read, code)
+        var coder = OperandCoder(code.isCollection ? .assignDecoded : .read, code)
         if code.isCollection {
             let keyCount = try reader.readVarint()
             guard keyCount > 0 else { throw .malformed("the keys of a command on collections") }
@@ -374,7 +375,7 @@ extension DataOperation {
         copy.operands(&coder)
         if !code.isCollection { reader = coder.reader }
         if let failure = coder.failure { throw failure }
-        guard coder.isExhausted, copy.code.number == code.number else { throw .malformed("the operands of \(name)") }
+        guard coder.isInputConsumed, copy.code.number == code.number else { throw .malformed("the operands of \(name)") }
         return copy
     }
 }

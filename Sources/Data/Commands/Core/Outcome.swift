@@ -23,7 +23,7 @@ package enum Outcome: Hashable, Sendable {
     /// The maximum size of the answer to one collection command. The command stops reading at this size, and fails.
     package static let bytesMax: Int = 64 << 20
     /// How far an answer may exceed `bytesMax` if it holds a value of the maximum length.
-    package static let excessBytes: Int = 128 << 10
+    package static let overshootBytesMax: Int = 128 << 10
     /// The maximum total size of the answers of a transaction that writes. Every replica keeps them for a retry.
     package static let transactionBytesMax: Int = 8 << 20
 
@@ -38,7 +38,7 @@ struct BoundedAnswer {
     init(expecting count: Int = 0) { strings = StringList.Builder(expecting: count) }
 
     /// The bytes that a value counts toward the limit. They are capped, so that the longest value still fits together with its field or ID.
-    static func byteCount(of valueBytes: Int) -> Int { min(valueBytes, Outcome.bytesMax - Outcome.excessBytes) + 16 }
+    static func byteCount(of valueBytes: Int) -> Int { min(valueBytes, Outcome.bytesMax - Outcome.overshootBytesMax) + 16 }
 
     var isTooLong: Bool { byteCount > Outcome.bytesMax }
     var count: Int { strings.count }
@@ -82,7 +82,7 @@ extension Outcome: ByteForm {
         switch self {
         case .done, .integer, .type, .failed, .set(_, nil), .value(nil): 16
         case .set(_, let bytes?), .value(let bytes?): 16 + bytes.count
-        case .values(let values): 16 + 8 * values.count + values.stringBytes
+        case .values(let values): 16 + 8 * values.count + values.stringByteCount
         case .integers(let numbers): 16 + 9 * numbers.count
         case .page(_, let keys): keys.reduce(16) { $0 + 8 + $1.count }
         case .transaction(let outcomes): outcomes?.reduce(16) { $0 + $1.byteCount } ?? 16

@@ -25,7 +25,7 @@ package struct RequestKeys {
         let operation = dependsOnOptions ? command.flatMap { try? CommandParser.unlimited.parse($0, arguments, in: .first).operation } : nil
         if !isVariable || operation == nil {
             for run in runs {
-                uses += run.indexes(in: arguments).map { KeyUse(key: arguments.copy($0), access: run.rights) }
+                uses += run.indexes(in: arguments).map { KeyUse(key: arguments.copy($0), access: run.permissions) }
                 describedFlags += repeatElement(run.access, count: uses.count - describedFlags.count)
             }
         }
@@ -34,7 +34,7 @@ package struct RequestKeys {
         // As in Redis, `XREADGROUP` needs only read permission.
         let streams = runs.first(where: \.isAfterStreams)
         let fixed = uses
-        uses += operation.keyUses.map { KeyUse(key: Database.name(of: $0.key), access: streams?.rights ?? $0.access) }
+        uses += operation.keyUses.map { KeyUse(key: Database.name(of: $0.key), access: streams?.permissions ?? $0.access) }
             .filter { !fixed.contains($0) }
     }
 }
@@ -53,7 +53,7 @@ extension KeyPositions.Run {
     }
 
     /// The ACL permissions that these keys need. Checking a key's existence or size needs no read permission.
-    fileprivate var rights: KeyUse.Access {
+    fileprivate var permissions: KeyUse.Access {
         let writes = access.contains { $0 == .insert || $0 == .update || $0 == .delete }
         return (access.contains(.access) ? KeyUse.Access.read : []).union(writes ? .write : [])
     }

@@ -17,7 +17,7 @@ package enum TimeToLive: Hashable, Sendable {
         case .unchanged: return .unchanged
         case .milliseconds(let span):
             guard span > 0 else { return nil }
-            return .at(min(time &+ UInt64(span), Self.timeMax))
+            return .at(min(time &+ UInt64(span), Self.expiryTimeMax))
         case .until(let instant): return instant > 0 && UInt64(instant) > time ? .at(UInt64(instant)) : nil
         }
     }
@@ -30,10 +30,10 @@ package enum TimeToLive: Hashable, Sendable {
     }
 
     /// The latest expiry time that fits in SQLite's signed integers.
-    private static let timeMax = UInt64(Int64.max)
+    private static let expiryTimeMax = UInt64(Int64.max)
 
     /// Returns the TTL as an option of `SET` or `GETEX`.
-    func words(unlimited: CommandText = "") -> CommandText {
+    func commandWords(unlimited: CommandText = "") -> CommandText {
         switch self {
         case .unlimited: unlimited
         case .unchanged: "KEEPTTL"
@@ -47,37 +47,37 @@ package enum TimeToLive: Hashable, Sendable {
 package enum ExpiryCondition: UInt8, Hashable, Sendable {
     case always
     /// Redis `NX`.
-    case ifNone
+    case ifNoTTL
     /// Redis `XX`.
-    case ifAny
+    case ifHasTTL
     /// Redis `GT`.
     case ifLater
     /// Redis `LT`.
     case ifEarlier
     /// `XX` and `LT`.
-    case ifAnyAndEarlier
+    case ifHasTTLAndEarlier
 
     func holds(current: UInt64?, new: Expiry?) -> Bool {
         // A time that has passed is earlier than any other.
         let next: UInt64 = if case .at(let instant)? = new { instant } else { 0 }
         switch self {
         case .always: return true
-        case .ifNone: return current == nil
-        case .ifAny: return current != nil
+        case .ifNoTTL: return current == nil
+        case .ifHasTTL: return current != nil
         case .ifLater: return current.map { next > $0 } ?? false
         case .ifEarlier: return current.map { next < $0 } ?? true
-        case .ifAnyAndEarlier: return current.map { next < $0 } ?? false
+        case .ifHasTTLAndEarlier: return current.map { next < $0 } ?? false
         }
     }
 
-    var words: CommandText {
+    var commandWords: CommandText {
         switch self {
         case .always: ""
-        case .ifNone: "NX"
-        case .ifAny: "XX"
+        case .ifNoTTL: "NX"
+        case .ifHasTTL: "XX"
         case .ifLater: "GT"
         case .ifEarlier: "LT"
-        case .ifAnyAndEarlier: "XX LT"
+        case .ifHasTTLAndEarlier: "XX LT"
         }
     }
 }

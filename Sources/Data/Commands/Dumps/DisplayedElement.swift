@@ -25,7 +25,7 @@ package enum DisplayedElement: Hashable {
         self =
             switch kind {
             case .hash where MemberSubkey.isMember(row.subkey): .field(name, value: row.value)
-            case .hash: .fieldExpiry(name, time: row.value.orderedNumber())
+            case .hash: .fieldExpiry(name, time: row.value.bigEndianNumber())
             case .set: .member(name)
             case .sortedSet: .scoredMember(name, score: Score(bytes: row.value).text)
             case .list: .member(row.value)

@@ -9,9 +9,9 @@ struct Dump: ReadOperation {
     static let commands: [DataCommand] = .single(
         "dump", arity: 2, [.readonly], keys: .reads, .generic, tips: [.anyOutput], since: "2.6.0", complexity: "O(N)",
         "Returns the value of a key in a form that RESTORE takes, here and in Redis."
-    ) { .read(Dump(key: try $0.key(1)), payload) }
+    ) { .read(Dump(key: try $0.key(1)), payloadForm) }
 
-    private static let payload = ReplyForm { outcome in
+    private static let payloadForm = ReplyForm { outcome in
         if case .value(let value) = outcome { return .string(value.map { DumpPayload.bytes(of: .string($0)) }) }
         guard case .items(let parts) = outcome else { return nil }
         guard case .integer(let number)? = parts.first, let kind = Collection.Kind(rawValue: UInt8(clamping: number)) else { return .null }
@@ -68,17 +68,17 @@ package struct Restore: WriteOperation {
         "restore", arity: -4, .slowWrite, keys: .one(.overwrite, .update), .generic, categories: [.keyspace, .dangerous], since: "2.6.0",
         complexity: "O(N)", "Creates a key from a DUMP payload of Decree or Redis."
     ) { request in
-        do { return .write(try parse(request), .applied(.ok, else: keyExists)) } catch let refusal as PayloadRefusal {
+        do { return .write(try parse(request), .applied(.ok, else: keyExistsError)) } catch let refusal as InvalidPayload {
             // Redis checks whether the key exists before it validates the payload.
-            return .read(CountExisting(keys: [try request.key(1)]), .integer { $0 > 0 ? keyExists : .error(refusal.text) })
+            return .read(CountExisting(keys: [try request.key(1)]), .integer { $0 > 0 ? keyExistsError : .error(refusal.text) })
         }
     }
 
-    private static let keyExists: Reply = .error("BUSYKEY Target key name already exists.")
+    private static let keyExistsError: Reply = .error("BUSYKEY Target key name already exists.")
 
-    private struct PayloadRefusal: Error { let text: String }
+    private struct InvalidPayload: Error { let text: String }
 
-    /// `RESTORE key milliseconds payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`
+    /// `RESTORE key milliseconds payloadForm [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`
     private static func parse(_ request: CommandRequest) throws -> any WriteOperation {
         var replaces = false
         var unit = TimeUnit.milliseconds
@@ -86,7 +86,7 @@ package struct Restore: WriteOperation {
         while let word = options.word() {
             switch word {
             case "REPLACE": replaces = true
-            case "ABSTTL": unit = .instantInMilliseconds
+            case "ABSTTL": unit = .unixMilliseconds
             // Nothing is evicted here, so these two have no effect.
             case "IDLETIME", "FREQ": _ = try options.integer(from: 0, else: RequestError.syntax.text)
             default: throw RequestError.syntax
@@ -101,8 +101,8 @@ package struct Restore: WriteOperation {
         let value: RDBValue
         do { value = try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.restoredBytesMax) } catch {
             let refusal = RequestError(thrown: error)
-            guard !replaces, !refusal.isLimit else { throw refusal }
-            throw PayloadRefusal(text: refusal.text)
+            guard !replaces, !refusal.exceedsLimit else { throw refusal }
+            throw InvalidPayload(text: refusal.text)
         }
         switch value {
         case .string(let value):
@@ -143,7 +143,7 @@ package struct Restore: WriteOperation {
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard let expiry = timeToLive.expiry(at: rows.time) else { return try apply(to: &rows, in: context) }
         if progress.phase == 0 {
-            guard collection.strings.count + collection.numbers.count > progress.affordable(2 * Work.write),
+            guard collection.strings.count + collection.numbers.count > progress.affordableCount(2 * Work.write),
                 try replaces || rows.state(of: key) == nil, collection.isValid
             else { return try apply(to: &rows, in: context) }
             progress.phase = 1
@@ -168,7 +168,7 @@ package struct Restore: WriteOperation {
                 guard let time = field.expiresAt, time > 0 else { continue }
                 try hash.setExpiry(UInt64(time), ofFieldAt: MemberSubkey.of(field.name), in: &rows)
             }
-            try hash.finish(in: &rows, slot: context.slot)
+            try hash.writeHeader(in: &rows, slot: context.slot)
         }
     }
 

@@ -32,8 +32,8 @@ extension FlatCollection<[Bytes]> {
     init(_ stream: WholeStream) {
         self.init(kind: .stream, strings: [])
         append(stream.last)
-        append(stream.removed)
-        append(stream.addedCount, UInt64(stream.entries.count))
+        append(stream.maxDeletedID)
+        append(stream.entriesAdded, UInt64(stream.entries.count))
         for entry in stream.entries {
             append(entry.id, UInt64(entry.fields.count))
             strings += entry.fields
@@ -41,10 +41,10 @@ extension FlatCollection<[Bytes]> {
         append(UInt64(stream.groups.count))
         for group in stream.groups {
             strings.append(group.name)
-            append(group.last, group.readCount, group.lag, UInt64(group.consumers.count))
+            append(group.last, group.entriesRead, group.lag, UInt64(group.consumers.count))
             for consumer in group.consumers {
                 strings.append(consumer.name)
-                append(consumer.seenAt, consumer.activeAt, consumer.pendingCount, UInt64(consumer.pending.count))
+                append(consumer.lastSeenAt, consumer.lastActiveAt, consumer.pendingCount, UInt64(consumer.pending.count))
                 for delivery in consumer.pending { append(delivery.id, delivery.time, delivery.count) }
             }
         }
@@ -98,18 +98,18 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
     var numbers: ArraySlice<Int64>
     var strings: Strings
     /// If not nil, consumers are returned without their pending entries, and each consumer's undecoded numbers are appended here.
-    var skippedPending: [ArraySlice<Int64>]?
+    var skippedPendingNumbers: [ArraySlice<Int64>]?
 
     static var numbersPerDelivery: Int { 4 }
 
     mutating func stream() throws -> WholeStream {
         try WholeStream(
-            last: id(), removed: id(), addedCount: count(), entries: list { try $0.entry() }, groups: groups())
+            last: id(), maxDeletedID: id(), entriesAdded: count(), entries: list { try $0.entry() }, groups: groups())
     }
 
     /// Reads past a stream, and returns whether it is consistent.
     mutating func validateStream() throws -> Bool {
-        var ends = try WholeStream(last: id(), removed: id(), addedCount: count(), entries: [], groups: [])
+        var ends = try WholeStream(last: id(), maxDeletedID: id(), entriesAdded: count(), entries: [], groups: [])
         var previous: StreamID?
         for _ in 0..<(try count()) {
             let (next, fieldCount): (StreamID, UInt64) = try (id(), count())
@@ -125,20 +125,20 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
 
     private mutating func group() throws -> WholeStream.Group {
         try WholeStream.Group(
-            name: string(), last: id(), readCount: UInt64(exactly: number()), lag: UInt64(exactly: number()),
+            name: string(), last: id(), entriesRead: UInt64(exactly: number()), lag: UInt64(exactly: number()),
             consumers: list { try $0.consumer() })
     }
 
     private mutating func consumer() throws -> WholeStream.Consumer {
         try WholeStream.Consumer(
-            name: string(), seenAt: count(), activeAt: count(), pendingCount: count(),
+            name: string(), lastSeenAt: count(), lastActiveAt: count(), pendingCount: count(),
             pending: pending())
     }
 
     private mutating func pending() throws -> [WholeStream.Delivery] {
-        guard skippedPending != nil else { return try list { try $0.delivery() } }
+        guard skippedPendingNumbers != nil else { return try list { try $0.delivery() } }
         let length = try min(Int(clamping: count()), numbers.count) * Self.numbersPerDelivery
-        skippedPending?.append(numbers.prefix(length))
+        skippedPendingNumbers?.append(numbers.prefix(length))
         numbers = numbers.dropFirst(length)
         return []
     }

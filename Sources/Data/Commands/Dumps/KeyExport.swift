@@ -6,7 +6,7 @@ package struct KeyExport {
     private let rows: any ReadableRows
 
     /// Redis's own limit for the entries of one listpack.
-    private static let entriesMax: Int = 100
+    private static let pageSizeMax: Int = 100
 
     package init(_ rows: any ReadableRows) { self.rows = rows }
 
@@ -16,13 +16,13 @@ package struct KeyExport {
         switch try rows.content(of: key, state) {
         case nil: return false
         case .string(let value):
-            file.begin(key, .string, count: 1, expiresAt: state?.expiresAt, firstExpiry: nil)
+            file.begin(key, .string, count: 1, expiresAt: state?.expiresAt, earliestFieldExpiry: nil)
             file.write(.string(value.bytes))
         case .collection(let collection):
             var count = collection.kind == .stream ? 0 : collection.count
             if collection.kind == .stream { try forEachPage(of: collection) { _ in count += 1 } }
-            let firstExpiry = collection.kind == .hash ? collection.details.first.map(Int64.init(clamping:)) : nil
-            file.begin(key, KeyKind(collection.kind), count: count, expiresAt: state?.expiresAt, firstExpiry: firstExpiry)
+            let earliestFieldExpiry = collection.kind == .hash ? collection.details.first.map(Int64.init(clamping:)) : nil
+            file.begin(key, KeyKind(collection.kind), count: count, expiresAt: state?.expiresAt, earliestFieldExpiry: earliestFieldExpiry)
             try forEachChunk(of: .collection(collection)) {
                 file.write($0)
                 try didWrite(&file)
@@ -47,7 +47,7 @@ package struct KeyExport {
         func add(_ element: Element) throws -> Bool {
             page.append(element)
             byteCount += element.subkey.count + element.value.count
-            if page.count == Self.entriesMax || byteCount >= RDBChunk.bytesMax {
+            if page.count == Self.pageSizeMax || byteCount >= RDBChunk.bytesMax {
                 try body(page)
                 page = []
                 byteCount = 0

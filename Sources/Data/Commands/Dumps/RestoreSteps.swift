@@ -37,13 +37,13 @@ struct RestoreSteps {
                 }
             }
         progress.draft = draft.header
-        if isDone { try draft.finishDraft(in: &rows, expiry: expiry, slot: context.slot) }
+        if isDone { try draft.storeDraft(in: &rows, expiry: expiry, slot: context.slot) }
         return isDone
     }
 
     /// Calls `body` for the next indexes that fit in this step. Returns true after the last index.
     private static func forEach(below end: Int, _ progress: inout WriteProgress, work: Int, _ body: (Int) throws -> Void) rethrows -> Bool {
-        let indexes = progress.count..<min(end, progress.count + progress.affordable(work))
+        let indexes = progress.count..<min(end, progress.count + progress.affordableCount(work))
         for index in indexes { try body(index) }
         progress.count = indexes.upperBound
         progress.workLeft = progress.workLeft - indexes.count * work
@@ -68,8 +68,8 @@ struct RestoreSteps {
             numbers: collection.numbers.dropFirst(starts.first ?? 0), strings: collection.strings.dropFirst(starts.last ?? 0))
         if progress.phase == 2 { return try addPending(reader, to: &stream, &progress, in: &rows) }
         if starts.isEmpty {
-            let (last, removed, addedCount) = try (reader.id(), reader.id(), reader.count())
-            stream.header.streamState = StreamState(last: last, addedCount: addedCount, removed: removed, groupCount: 0)
+            let (last, maxDeletedID, entriesAdded) = try (reader.id(), reader.id(), reader.count())
+            stream.header.streamState = StreamState(last: last, entriesAdded: entriesAdded, maxDeletedID: maxDeletedID, groupCount: 0)
             stream.header.count = try reader.count()
         }
         let isLast = try Self.forEach(below: Int(clamping: stream.header.count), &progress, work: 2 * Work.write) { _ in
@@ -79,7 +79,7 @@ struct RestoreSteps {
         progress.numbers = [UInt64(reader.numbers.startIndex), UInt64(reader.strings.startIndex)]
         guard isLast else { return false }
         let rest = reader
-        reader.skippedPending = []
+        reader.skippedPendingNumbers = []
         try rows.addGroups(reader.groups(), to: &stream)
         progress.phase = 2
         progress.count = 0
@@ -92,13 +92,13 @@ struct RestoreSteps {
     ) throws -> Bool {
         var reader = reader
         var doneCount = progress.count
-        reader.skippedPending = []
+        reader.skippedPendingNumbers = []
         let consumers = try reader.groups().flatMap { group in group.consumers.map { (group: group.name, name: $0.name) } }
-        for (consumer, numbers) in zip(consumers, reader.skippedPending ?? []) {
+        for (consumer, numbers) in zip(consumers, reader.skippedPendingNumbers ?? []) {
             var left = Reader(numbers: numbers.dropFirst(doneCount * Reader.numbersPerDelivery), strings: reader.strings)
             doneCount = max(0, doneCount - numbers.count / Reader.numbersPerDelivery)
             guard !left.numbers.isEmpty, var group = try OpenGroup(consumer.group, of: stream, in: rows) else { continue }
-            let count = min(left.numbers.count / Reader.numbersPerDelivery, progress.affordable(OpenGroup.pendingWork))
+            let count = min(left.numbers.count / Reader.numbersPerDelivery, progress.affordableCount(OpenGroup.workPerPendingEntry))
             for _ in 0..<count {
                 let delivery = try left.delivery()
                 try group.addPending(
@@ -109,7 +109,7 @@ struct RestoreSteps {
             try group.save(in: &rows)
             stream = group.stream
             progress.count = progress.count + count
-            progress.workLeft = progress.workLeft - count * OpenGroup.pendingWork
+            progress.workLeft = progress.workLeft - count * OpenGroup.workPerPendingEntry
             guard left.numbers.isEmpty, progress.workLeft > 0 else { return false }
         }
         return true

@@ -6,11 +6,11 @@ import DecreeRESP
 /// A shard pages by 64-bit hashes, which many clients can't represent. So a client gets a *bucket*: the upper 40 bits of a hash. The node
 /// that parses the request converts both ways, so log entries and messages are the same in every release.
 struct MemberCursor {
-    private static let shift: UInt64 = 24
+    private static let bucketShift: UInt64 = 24
     /// The upper bound of a bucket cursor, since Lua prints only 14 digits. Larger cursors are full hashes, as in releases up to 0.3.0.
     private static let bucketCount: UInt64 = 1 << 40
     /// The minimum page size. It is very unlikely that more members than this share a bucket.
-    private static let countMin: Int64 = 3
+    private static let pageSizeMin: Int64 = 3
 
     /// The lowest hash of the page.
     let hash: UInt64
@@ -20,24 +20,24 @@ struct MemberCursor {
 
     init(_ number: UInt64) {
         isBucket = number < Self.bucketCount
-        hash = isBucket ? number << Self.shift : number
+        hash = isBucket ? number << Self.bucketShift : number
     }
 
     /// Returns how many members the shard must examine, so that about `count` remain after the last bucket is dropped.
-    func memberCount(for count: Int64) -> Int64 { isBucket ? min(max(count, Self.countMin), .max - 1) + 1 : count }
+    func memberCount(for count: Int64) -> Int64 { isBucket ? min(max(count, Self.pageSizeMin), .max - 1) + 1 : count }
 
     /// Returns the reply form. It defers the page's last bucket to the next page, since the shard may have stopped within that bucket.
     func form(itemsPerMember: Int) -> ReplyForm {
         ReplyForm { outcome in
             guard case .page(let next, var items) = outcome else { return nil }
             guard next != 0 else { return ReplyForm.page.reply(to: outcome) }
-            let bucket = (next - 1) >> Self.shift
-            guard isBucket, bucket > hash >> Self.shift else {
+            let bucket = (next - 1) >> Self.bucketShift
+            guard isBucket, bucket > hash >> Self.bucketShift else {
                 // If one bucket fills the page, only a full hash can advance the scan. Fail if that hash would be mistaken for a bucket.
                 return next >= Self.bucketCount
                     ? ReplyForm.page.reply(to: outcome) : .error("ERR too many members have nearly the same hash: scan with a larger COUNT")
             }
-            while items.count >= itemsPerMember, Checksum.of(items[items.count - itemsPerMember]) >> Self.shift == bucket {
+            while items.count >= itemsPerMember, Checksum.of(items[items.count - itemsPerMember]) >> Self.bucketShift == bucket {
                 items.removeLast(itemsPerMember)
             }
             return ReplyForm.page.reply(to: .page(next: bucket, keys: items))

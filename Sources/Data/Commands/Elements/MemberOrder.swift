@@ -94,7 +94,7 @@ extension OpenCollection {
         var order = MemberOrder(text: text)
         let hasOnlyIntegers = header.kind == .set && order.count == 0
         if hasOnlyIntegers, MemberSubkey.integer(subkey) != nil {
-            if header.count < SmallCollection.integersMax { header.order = [] }
+            if header.count < SmallCollection.intsetCountMax { header.order = [] }
             return
         }
         guard header.count < SmallCollection.countMax(of: header.kind) else { return }

@@ -32,7 +32,7 @@ struct Count: ReadOperation {
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let collection = try rows.collection(of: key, kind) else { return .integer(0) }
-        return .integer(Int64(clamping: collection.count) - Int64(try rows.dueFields(of: collection).count))
+        return .integer(Int64(clamping: collection.count) - Int64(try rows.expiredFields(of: collection).count))
     }
 }
 
@@ -92,7 +92,7 @@ struct MemberScan: ReadOperation {
         guard let collection = try rows.collection(of: key, kind) else { return .page(next: 0, keys: []) }
         let limit = min(max(Int(clamping: count), 1), scanCountMax)
         let glob = pattern.map { Glob($0) }
-        let due = try rows.dueFields(of: collection)
+        let due = try rows.expiredFields(of: collection)
         var answer: [Bytes] = []
         var budget = context.budget
         func append(_ element: Element) throws {
@@ -100,9 +100,9 @@ struct MemberScan: ReadOperation {
             guard glob?.matches(member) ?? true, !due.contains(element.subkey) else { return }
             try budget.spend(member.count + (hasValues ? element.value.count : 0))
             answer.append(member)
-            if hasValues { answer.append(element.shownValue(in: kind)) }
+            if hasValues { answer.append(element.replyValue(in: kind)) }
         }
-        if cursor == 0, let all = try rows.smallMembers(of: collection, in: context) {
+        if cursor == 0, let all = try rows.membersIfSmall(of: collection, in: context) {
             for element in all { try append(element) }
             return .page(next: 0, keys: answer)
         }
@@ -133,7 +133,7 @@ struct RandomMembers: ReadOperation {
     var count: Int64 = 1
     var withValues: Bool = false
     /// Whether the request had no count, so that the outcome is a single value.
-    var isSingle: Bool = false
+    var returnsSingleValue: Bool = false
 
     static let commands: [DataCommand] = [
         command("hrandfield", .hash, .hash, since: "6.2.0", "Returns random fields."),
@@ -147,7 +147,9 @@ struct RandomMembers: ReadOperation {
     ) -> DataCommand {
         DataCommand(name, arity: -2, [.readonly], keys: .reads, group, tips: [.anyOutput], since: since, complexity: "O(N)", summary) {
             let key = try $0.key(1)
-            if $0.count == 2 { return .read(RandomMembers(key: key, kind: kind, seed: $0.parser.random(), isSingle: true), .value) }
+            if $0.count == 2 {
+                return .read(RandomMembers(key: key, kind: kind, seed: $0.parser.random(), returnsSingleValue: true), .value)
+            }
             let count = try $0.integer(2)
             let withValues = $0.count > 3
             guard count.magnitude <= Int64.max / 2 else { throw RequestError("ERR value is out of range") }
@@ -169,27 +171,28 @@ struct RandomMembers: ReadOperation {
         coder.number(&seed)
         coder.number(&count)
         coder.flag(&withValues)
-        coder.flag(&isSingle)
+        coder.flag(&returnsSingleValue)
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        guard let collection = try rows.collection(of: key, kind) else { return isSingle ? .value(nil) : .values([]) }
-        let due = try rows.dueFields(of: collection)
+        guard let collection = try rows.collection(of: key, kind) else { return returnsSingleValue ? .value(nil) : .values([]) }
+        let due = try rows.expiredFields(of: collection)
         var draw = MemberSampler(collection, without: due, seed: seed, withValues: withValues)
-        if isSingle { return .value(try draw.next(from: rows).map { MemberSubkey.member($0.subkey) }) }
+        if returnsSingleValue { return .value(try draw.next(from: rows).map { MemberSubkey.member($0.subkey) }) }
         let wanted = Int(clamping: count.magnitude)
         let all: [Element]? =
-            try count < collection.count ? nil : rows.smallMembers(of: collection, in: context)?.filter { !due.contains($0.subkey) }
+            try count < collection.count ? nil : rows.membersIfSmall(of: collection, in: context)?.filter { !due.contains($0.subkey) }
         guard
             let drawn = try all
-                ?? (count < 0 ? draw.repeatedly(wanted, from: rows, in: context) : draw.distinct(wanted, from: rows, in: context))
+                ?? (count < 0
+                    ? draw.drawWithReplacement(wanted, from: rows, in: context) : draw.drawDistinct(wanted, from: rows, in: context))
         else {
             return .failed(.answersTooLarge)
         }
         var answer = BoundedAnswer()
         for element in drawn where !answer.isTooLong {
             answer.append(nameAt: element.subkey)
-            if withValues { answer.append(element.shownValue(in: kind)) }
+            if withValues { answer.append(element.replyValue(in: kind)) }
         }
         return answer.outcome
     }
@@ -203,5 +206,5 @@ extension OperandCoder {
 }
 
 extension Element {
-    fileprivate func shownValue(in kind: Collection.Kind) -> Bytes { kind == .sortedSet ? Score(bytes: value).text : value }
+    fileprivate func replyValue(in kind: Collection.Kind) -> Bytes { kind == .sortedSet ? Score(bytes: value).text : value }
 }

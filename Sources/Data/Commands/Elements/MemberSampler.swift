@@ -6,60 +6,62 @@ import DecreeRows
 /// It uses rejection sampling: it picks a random window of hashes, wide enough for a few members, and a random position out of more
 /// positions than the window has members. If the position is empty, it retries. So hash spacing does not bias the choice.
 struct MemberSampler {
-    private static let readPerBatchMax: UInt64 = 256
-    private static let expected: UInt64 = 8
-    private static let positions: Int = 32
+    private static let fullReadCountMax: UInt64 = 256
+    private static let membersPerWindow: UInt64 = 8
+    private static let positionsPerWindow: Int = 32
     /// What `Outcome.byteCount` adds for each value.
-    private static let itemBytes: Int = 8
+    private static let overheadBytesPerValue: Int = 8
 
     private let collection: Collection
-    private let due: Set<Bytes>
+    private let expiredSubkeys: Set<Bytes>
     private let withValues: Bool
     private var random: SplitMix64
     /// All members, cached if there are few in total, few unexpired ones, or few relative to the number of draws.
-    private var few: [Element]?
-    private var readsAll: Bool { collection.count <= Self.readPerBatchMax || due.count > Int(clamping: collection.count / 2) }
+    private var cachedMembers: [Element]?
+    private var readsAllMembers: Bool {
+        collection.count <= Self.fullReadCountMax || expiredSubkeys.count > Int(clamping: collection.count / 2)
+    }
 
-    /// `due` holds the subkeys of expired fields. If `withValues` is false, the drawn elements have empty values.
-    init(_ collection: Collection, without due: Set<Bytes> = [], seed: UInt64, withValues: Bool) {
+    /// `expiredSubkeys` holds the subkeys of expired fields. If `withValues` is false, the drawn elements have empty values.
+    init(_ collection: Collection, without expiredSubkeys: Set<Bytes> = [], seed: UInt64, withValues: Bool) {
         self.withValues = withValues
-        (self.collection, self.due, random) = (collection, due, SplitMix64(seed: seed))
+        (self.collection, self.expiredSubkeys, random) = (collection, expiredSubkeys, SplitMix64(seed: seed))
     }
 
     mutating func next(from rows: some ReadableRows) throws -> Element? {
-        if readsAll || few != nil {
-            let all = try few ?? all(from: rows)
-            few = all
+        if readsAllMembers || cachedMembers != nil {
+            let all = try cachedMembers ?? all(from: rows)
+            cachedMembers = all
             return all.isEmpty ? nil : all[random.number(below: all.count)]
         }
-        let width = UInt64.max / collection.count * Self.expected
+        let width = UInt64.max / collection.count * Self.membersPerWindow
         // Bound the retries: a collection with a wrong count may have no members to find.
         for _ in 0..<10_000 {
             let start = random.next()
-            let position = random.number(below: Self.positions)
+            let position = random.number(below: Self.positionsPerWindow)
             let (end, isWrapped) = start.addingReportingOverflow(width)
             var range = ElementRange(from: MemberSubkey.from(start), to: isWrapped ? MemberSubkey.all.upper : MemberSubkey.from(end))
-            var found = try rows.elements(in: range, of: collection, limit: Self.positions)
-            if isWrapped, found.count < Self.positions {
+            var found = try rows.elements(in: range, of: collection, limit: Self.positionsPerWindow)
+            if isWrapped, found.count < Self.positionsPerWindow {
                 range = ElementRange(from: MemberSubkey.all.lower, to: MemberSubkey.from(end))
-                found += try rows.elements(in: range, of: collection, limit: Self.positions - found.count)
+                found += try rows.elements(in: range, of: collection, limit: Self.positionsPerWindow - found.count)
             }
-            if position < found.count, !due.contains(found[position].subkey) { return trimmed(found[position]) }
+            if position < found.count, !expiredSubkeys.contains(found[position].subkey) { return droppingUnwantedValue(found[position]) }
         }
         return nil
     }
 
     /// Draws `count` members with repetition. Returns nil if they exceed the answer limit.
-    mutating func repeatedly(_ count: Int, from rows: some ReadableRows, in context: OperationContext) throws -> [Element]? {
+    mutating func drawWithReplacement(_ count: Int, from rows: some ReadableRows, in context: OperationContext) throws -> [Element]? {
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget = context.budget
         // Read all members once, since each draw would otherwise read dozens.
-        if context.rules >= .fifth, isLargeFraction(count) { few = try all(from: rows, toDraw: count, budget) }
+        if context.rules >= .fifth, isLargeFraction(count) { cachedMembers = try all(from: rows, toDraw: count, budget) }
         var drawn: [Element] = []
         var byteCount = 0
         while drawn.count < count, let element = try next(from: rows) {
             // Older releases get the same result without this check: their remaining draws read nothing, or exhaust any `WorkLimit`.
-            byteCount += BoundedAnswer.byteCount(of: Self.byteCount(of: element) - Self.itemBytes)
+            byteCount += BoundedAnswer.byteCount(of: Self.byteCount(of: element) - Self.overheadBytesPerValue)
             guard byteCount <= Outcome.bytesMax else { return nil }
             try budget.spend(Self.byteCount(of: element))
             drawn.append(element)
@@ -67,11 +69,11 @@ struct MemberSampler {
         return drawn
     }
 
-    mutating func distinct(_ count: Int, from rows: some ReadableRows, in context: OperationContext) throws -> [Element]? {
-        let count = min(max(count, 0), Int(clamping: collection.count) - due.count)
+    mutating func drawDistinct(_ count: Int, from rows: some ReadableRows, in context: OperationContext) throws -> [Element]? {
+        let count = min(max(count, 0), Int(clamping: collection.count) - expiredSubkeys.count)
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget = context.budget
-        if readsAll || isLargeFraction(count) {
+        if readsAllMembers || isLargeFraction(count) {
             var all = try all(from: rows, toDraw: count, budget)
             if count >= all.count { return all }
             for index in 0..<count { all.swapAt(index, index + random.number(below: all.count - index)) }
@@ -89,11 +91,11 @@ struct MemberSampler {
 
     private func isLargeFraction(_ count: Int) -> Bool { count > Int(clamping: collection.count / 4) }
 
-    private func trimmed(_ element: Element) -> Element { withValues ? element : Element(subkey: element.subkey, value: []) }
+    private func droppingUnwantedValue(_ element: Element) -> Element { withValues ? element : Element(subkey: element.subkey, value: []) }
 
     /// The minimum size of an element in an answer.
     private static func byteCount(of element: Element) -> Int {
-        itemBytes + MemberSubkey.memberLength(element.subkey) + element.value.count
+        overheadBytesPerValue + MemberSubkey.memberLength(element.subkey) + element.value.count
     }
 
     /// Reads all unexpired members. For each, it charges `budget` with that member's expected share of `count` draws.
@@ -101,8 +103,8 @@ struct MemberSampler {
         var budget = budget
         var all: [Element] = []
         try rows.forEachElement(in: MemberSubkey.all, of: collection) {
-            guard !due.contains($0.subkey) else { return true }
-            let element = trimmed($0)
+            guard !expiredSubkeys.contains($0.subkey) else { return true }
+            let element = droppingUnwantedValue($0)
             try budget.spend(Self.byteCount(of: element) * count / max(Int(clamping: collection.count), 1))
             all.append(element)
             return true

@@ -18,14 +18,14 @@ package enum MemberSubkey {
     static func memberLength(_ subkey: Bytes) -> Int { subkey.count - nameOffset }
     static func integer(_ subkey: Bytes) -> Int64? { subkey.withUnsafeBytes { Int64(digits: member(inPlace: $0)) } }
     static func isMember(_ subkey: Bytes) -> Bool { subkey.first == tag }
-    static func hash(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
+    static func hash(at subkey: Bytes) -> UInt64 { subkey.bigEndianNumber(at: 1) }
 }
 
 extension ReadableRows {
     /// Returns each member's value, or nil for a name that is not a member.
     func memberValues(_ members: [Bytes], of key: Key, _ kind: Collection.Kind, budget: AnswerBudget = .unlimited) throws -> [Bytes?] {
         guard let collection = try collection(of: key, kind) else { return members.map { _ in nil } }
-        let due = try dueFields(of: collection)
+        let due = try expiredFields(of: collection)
         var budget = budget
         var reads = CommandReadCache<Bytes, Bytes>()
         return try members.map { member in
@@ -43,7 +43,8 @@ extension ReadableRows {
     }
 
     /// Returns the element at `index` within the range. It reads all elements before that one.
-    func element(atIndex index: UInt64, in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstLimit) throws
+    func element(atIndex index: UInt64, in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstPageSize)
+        throws
         -> Element?
     {
         var rest = index

@@ -93,12 +93,12 @@ struct RemoveMembers: WriteOperation {
             guard let member = try rows.member(name, of: open.header) else { continue }
             switch kind {
             case .hash: try open.removeField(member, from: &rows)
-            case .sortedSet: try open.removeScored(member, from: &rows)
+            case .sortedSet: try open.removeFromSortedSet(member, from: &rows)
             default: try open.removeMember(member, from: &rows)
             }
             count += 1
         }
-        try open.finish(in: &rows, slot: context.slot)
+        try open.writeHeader(in: &rows, slot: context.slot)
         return .integer(count)
     }
 
@@ -112,9 +112,9 @@ extension RemoveMembers: SlicedWrite {
         get { members }
         set { members = newValue }
     }
-    var itemWork: Int { kind == .sortedSet ? RankIndex.changeWork : Work.lookUp + Work.write }
+    var workPerItem: Int { kind == .sortedSet ? RankIndex.workPerChange : Work.lookUp + Work.write }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }

@@ -1,14 +1,14 @@
 import DecreeRows
 
-/// A collection that a command is changing. Elements are written immediately; the key's row and any rank boundaries only by `finish`.
+/// A collection that a command is changing. Elements are written immediately; the key's row and any rank boundaries only by `writeHeader`.
 struct OpenCollection {
     let key: [UInt8]
     var header: Collection
     /// A lower bound on a sorted set's entries. Without it, each removal would rescan the entries that the same command already removed.
-    var lowestEntry: [UInt8] = []
-    /// Sorted set changes that `finish` still has to apply to the rank boundaries.
-    var rankChanges: [RankIndex.Change] = []
-    /// Whether any field TTL has changed. If so, the hash's `details` are only a lower bound on the earliest expiry until `finish`.
+    var entryLowerBound: [UInt8] = []
+    /// Sorted set changes that `writeHeader` still has to apply to the rank boundaries.
+    var deferredRankChanges: [RankIndex.Change] = []
+    /// Whether any field TTL has changed. If so, the hash's `details` are only a lower bound on the earliest expiry until `writeHeader`.
     var hasChangedFieldTTLs: Bool = false
     /// Whether the key has no row yet.
     private let isNew: Bool
@@ -26,7 +26,7 @@ struct OpenCollection {
     init(_ key: [UInt8], _ kind: Collection.Kind, in rows: borrowing some ReadableRows) throws {
         self.key = key
         let existing = try rows.collection(of: key, kind)
-        header = if let existing { existing } else { Collection(kind: kind, id: rows.nextCollection) }
+        header = if let existing { existing } else { Collection(kind: kind, id: rows.nextCollectionID) }
         isNew = existing == nil
     }
 
@@ -34,23 +34,23 @@ struct OpenCollection {
     init(replacing key: [UInt8], _ kind: Collection.Kind, in rows: inout some Rows) throws {
         _ = try rows.remove(key)
         self.key = key
-        header = Collection(kind: kind, id: rows.nextCollection)
+        header = Collection(kind: kind, id: rows.nextCollectionID)
         isNew = true
     }
 
-    /// Opens a collection that is built over several steps. The key keeps its value, which may be one of the sources, until `finishDraft`.
+    /// Opens a collection that is built over several steps. The key keeps its value, which may be one of the sources, until `storeDraft`.
     init(draft progress: WriteProgress, _ kind: Collection.Kind, for key: Key, in rows: inout some Rows) {
         self.key = key
-        header = progress.draft ?? Collection(kind: kind, id: rows.reserveCollection())
+        header = progress.draft ?? Collection(kind: kind, id: rows.reserveCollectionID())
         isNew = true
         isChanged = true
         hasChangedFieldTTLs = kind == .hash && !header.details.isEmpty
     }
 
     /// Stores the draft, replacing the key's value and TTL.
-    func finishDraft(in rows: inout some Rows, expiry: Expiry = .never, slot: UInt64) throws {
+    func storeDraft(in rows: inout some Rows, expiry: Expiry = .never, slot: UInt64) throws {
         _ = try rows.remove(key)
-        try finish(in: &rows, expiry: expiry, slot: slot)
+        try writeHeader(in: &rows, expiry: expiry, slot: slot)
     }
 
     /// Writes an element. `old` is its current value, or nil if it is new.
@@ -68,24 +68,24 @@ struct OpenCollection {
         try rows.removeElement(at: element.subkey, of: header.id)
     }
 
-    /// Makes `finish` write the key's row even if no element has changed.
-    mutating func touch() { isChanged = true }
+    /// Makes `writeHeader` write the key's row even if no element has changed.
+    mutating func markChanged() { isChanged = true }
 
     /// Writes the key's row. An empty collection is deleted, unless it is a stream.
-    func finish(in rows: inout some Rows, expiry: Expiry = .unchanged, slot: UInt64) throws {
+    func writeHeader(in rows: inout some Rows, expiry: Expiry = .unchanged, slot: UInt64) throws {
         guard isChanged else { return }
         if header.count == 0, header.kind != .stream {
             if !isNew { _ = try rows.remove(key) }
         } else {
-            var header = try rankChanges.isEmpty ? header : settledHeader(in: &rows)
+            var header = try deferredRankChanges.isEmpty ? header : applyRankChanges(in: &rows)
             if hasChangedFieldTTLs { header.details = try rows.earliestExpiry(of: header) }
             try rows.put(key, header, expiry: expiry, slot: slot)
         }
     }
 
-    private func settledHeader(in rows: inout some Rows) throws -> Collection {
+    private func applyRankChanges(in rows: inout some Rows) throws -> Collection {
         var settled = self
-        try RankIndex.settle(&settled, &rows)
+        try RankIndex.applyDeferredChanges(&settled, &rows)
         return settled.header
     }
 }
@@ -122,7 +122,7 @@ extension ReadableRows {
 
     /// Calls `body` for each element, until it returns false. The caller expects to read at least `expected` elements.
     func forEachElement(
-        in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstLimit, _ body: (Element) throws -> Bool
+        in range: ElementRange, of collection: Collection, expected: Int = ElementPages.firstPageSize, _ body: (Element) throws -> Bool
     ) throws {
         var pages = ElementPages(range, of: collection, expected: expected)
         while case let page = try pages.next(from: self), !page.isEmpty {
@@ -138,13 +138,13 @@ struct ElementPages {
     private var limit: Int
     private var isAtEnd = false
 
-    static let firstLimit = 32
-    private static let limitMax = 1024
+    static let firstPageSize = 32
+    private static let pageSizeMax = 1024
     /// The approximate maximum size of a page, assuming that its elements are as large as those of the previous page.
     private static let bytesMax: Int = 4 << 20
 
-    init(_ range: ElementRange, of collection: Collection, expected: Int = firstLimit) {
-        limit = min(max(expected, 1), Self.limitMax)
+    init(_ range: ElementRange, of collection: Collection, expected: Int = firstPageSize) {
+        limit = min(max(expected, 1), Self.pageSizeMax)
         self.collection = collection.id
         rest = range
     }
@@ -157,7 +157,7 @@ struct ElementPages {
         guard !isAtEnd, let last = page.last else { return page }
         rest = rest.following(last.subkey)
         let largest = page.reduce(1) { max($0, $1.subkey.count + $1.value.count) }
-        limit = min(2 * limit, Self.limitMax, max(1, Self.bytesMax / largest))
+        limit = min(2 * limit, Self.pageSizeMax, max(1, Self.bytesMax / largest))
         return page
     }
 }

@@ -10,7 +10,7 @@ enum SetOperation: Int64, Hashable, Sendable {
     var commandStem: String { self == .union ? "union" : self == .intersection ? "inter" : "diff" }
 
     /// Returns the sources that must be scanned to find every member of the result.
-    func scanned(of sources: [Collection?]) -> [(index: Int, source: Collection)] {
+    func sourcesToScan(of sources: [Collection?]) -> [(index: Int, source: Collection)] {
         let existing = sources.enumerated().compactMap { index, source in source.map { (index: index, source: $0) } }
         return switch self {
         case .union: existing
@@ -35,7 +35,7 @@ enum SetOperation: Int64, Hashable, Sendable {
         _ body: (Element, Int, inout Base) throws -> Void
     ) throws -> Bool {
         let work = Work.write + Work.lookUp * (self == .union ? 1 : sources.count)
-        for (index, source) in scanned(of: sources).dropFirst(progress.count) {
+        for (index, source) in sourcesToScan(of: sources).dropFirst(progress.count) {
             let (page, isLast) =
                 try isOrdered && source.count <= SmallCollection.countMax
                 ? progress.orderedPage(of: source, in: rows, work: work) : progress.page(of: MemberSubkey.all, source, in: rows, work: work)

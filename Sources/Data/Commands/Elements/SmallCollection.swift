@@ -5,7 +5,7 @@ import DecreeRows
 ///
 /// The limits are Valkey's defaults. They decide what replicas store and answer, so they are part of the log format.
 enum SmallCollection {
-    static let integersMax: Int = 512
+    static let intsetCountMax: Int = 512
     /// The most members that a small collection of any type can have.
     static let countMax: Int = 512
     /// The longest member or value that a collection may have to be scanned in a single page.
@@ -74,9 +74,9 @@ extension ReadableRows {
     }
 
     /// Returns all members in Redis's order, including expired fields. Returns nil unless Redis would scan the collection in one page.
-    func smallMembers(of collection: Collection, in context: OperationContext) throws -> [Element]? {
+    func membersIfSmall(of collection: Collection, in context: OperationContext) throws -> [Element]? {
         let isShort = collection.count <= SmallCollection.countMax(of: collection.kind)
-        guard context.isAtLeastLevel4, isShort || collection.kind == .set && collection.count <= SmallCollection.integersMax else {
+        guard context.isAtLeastLevel4, isShort || collection.kind == .set && collection.count <= SmallCollection.intsetCountMax else {
             return nil
         }
         var members: [Element] = []

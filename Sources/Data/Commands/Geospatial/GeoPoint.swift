@@ -6,7 +6,7 @@ import Glibc
 struct GeoPoint: Hashable {
     static let latitudeMax: Double = 85.05112878
     static let longitudeMax: Double = 180.0
-    private static let earthRadius: Double = 6_372_797.560856
+    private static let earthRadiusMetres: Double = 6_372_797.560856
 
     var longitude: Double
     var latitude: Double
@@ -26,13 +26,13 @@ struct GeoPoint: Hashable {
 
     var isValid: Bool { abs(longitude) <= Self.longitudeMax && abs(latitude) <= Self.latitudeMax }
 
-    var reply: Reply { .array([.decimal(longitude.shortText), .decimal(latitude.shortText)]) }
+    var reply: Reply { .array([.decimal(longitude.trimmedDecimalText), .decimal(latitude.trimmedDecimalText)]) }
 
     /// The center of the cell that a member's score encodes.
     init(_ score: Score) {
         let cell = GeoCell(score: score.number)
         func middle(_ index: UInt32, _ bound: Double) -> Double {
-            let ends = [Double(index), Double(index) + 1].map { -bound + $0 / Double(cell.sideCount) * (2 * bound) }
+            let ends = [Double(index), Double(index) + 1].map { -bound + $0 / Double(cell.cellsPerSide) * (2 * bound) }
             return (ends[0] + ends[1]) / 2
         }
         longitude = middle(cell.column, Self.longitudeMax)
@@ -46,25 +46,25 @@ struct GeoPoint: Hashable {
         let upHalf = sin(Self.radians(other.latitude - latitude) / 2)
         let share = upHalf * upHalf + cos(Self.radians(latitude)) * cos(Self.radians(other.latitude)) * acrossHalf * acrossHalf
         // Clamp, since rounding may push the argument slightly above 1.
-        return 2 * Self.earthRadius * asin(min(1, share.squareRoot()))
+        return 2 * Self.earthRadiusMetres * asin(min(1, share.squareRoot()))
     }
 
     /// Returns the distance in metres between two latitudes along a meridian.
-    static func distance(_ latitude: Double, _ other: Double) -> Double { earthRadius * abs(radians(other) - radians(latitude)) }
+    static func distance(_ latitude: Double, _ other: Double) -> Double { earthRadiusMetres * abs(radians(other) - radians(latitude)) }
 
     /// Converts a distance in metres to degrees of latitude.
-    static func degrees(_ distance: Double) -> Double { distance / earthRadius * 180 / .pi }
+    static func degrees(_ distance: Double) -> Double { distance / earthRadiusMetres * 180 / .pi }
 
     /// Returns the largest difference in longitude between two points that are `distance` apart, if neither is farther from the equator
     /// than `latitude`.
     static func degrees(_ distance: Double, alongParallel latitude: Double) -> Double {
-        let half = distance / earthRadius / 2
+        let half = distance / earthRadiusMetres / 2
         guard latitude < 90, half < .pi / 2, sin(half) < cos(radians(latitude)) else { return 2 * longitudeMax }
         return 2 * asin(sin(half) / cos(radians(latitude))) * 180 / .pi
     }
 
     /// The centroid: the mean of the points' directions from the earth's center.
-    init(middleOf points: [GeoPoint]) {
+    init(centroidOf points: [GeoPoint]) {
         var x: Double = 0
         var y: Double = 0
         var z: Double = 0
@@ -84,34 +84,34 @@ struct GeoPoint: Hashable {
     /// The standard geohash: 11 characters, with latitudes from pole to pole.
     var geohash: Bytes {
         let letters = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
-        let number = GeoCell(of: self, steps: GeoCell.stepsMax, latitudeMax: 90).number
+        let number = GeoCell(of: self, bitsPerAxis: GeoCell.bitsPerAxisMax, latitudeMax: 90).number
         // The bits fill only ten characters and part of the eleventh, which is always 0, as in Redis.
         return (0..<10).map { letters[Int(number >> UInt64(47 - 5 * $0) & 31)] } + [letters[0]]
     }
 }
 
-/// A cell of the grid that results from halving the map `steps` times in both directions.
+/// A cell of the grid that results from halving the map `bitsPerAxis` times in both directions.
 struct GeoCell: Hashable {
-    static let stepsMax: Int = 26
+    static let bitsPerAxisMax: Int = 26
 
-    let steps: Int
+    let bitsPerAxis: Int
     /// The cell's column, counted from the west.
     let column: UInt32
     /// The cell's row, counted from the south.
     let row: UInt32
 
-    var sideCount: Int { 1 << steps }
+    var cellsPerSide: Int { 1 << bitsPerAxis }
 
-    init(steps: Int, column: UInt32, row: UInt32) {
-        self.steps = steps
+    init(bitsPerAxis: Int, column: UInt32, row: UInt32) {
+        self.bitsPerAxis = bitsPerAxis
         self.column = column
         self.row = row
     }
 
-    init(of point: GeoPoint, steps: Int = stepsMax, latitudeMax: Double = GeoPoint.latitudeMax) {
-        self.steps = steps
+    init(of point: GeoPoint, bitsPerAxis: Int = bitsPerAxisMax, latitudeMax: Double = GeoPoint.latitudeMax) {
+        self.bitsPerAxis = bitsPerAxis
         func index(_ value: Double, _ bound: Double) -> UInt32 {
-            let count = Double(1 << steps)
+            let count = Double(1 << bitsPerAxis)
             return UInt32(min(max((value + bound) / (2 * bound) * count, 0), count - 1))
         }
         column = index(point.longitude, GeoPoint.longitudeMax)
@@ -121,33 +121,33 @@ struct GeoCell: Hashable {
     /// The cell that a member's score encodes. Any score maps to some cell.
     init(score: Double) {
         let number = score >= 0 && score < 0x1p52 ? UInt64(score) : 0
-        self.init(steps: Self.stepsMax, column: Self.deinterleave(number >> 1), row: Self.deinterleave(number))
+        self.init(bitsPerAxis: Self.bitsPerAxisMax, column: Self.deinterleave(number >> 1), row: Self.deinterleave(number))
     }
 
     /// The column and row with their bits interleaved. The cells within one larger cell have consecutive numbers.
-    var number: UInt64 { Self.spread(column) << 1 | Self.spread(row) }
+    var number: UInt64 { Self.spreadBits(column) << 1 | Self.spreadBits(row) }
 
     /// The numbers of the smallest cells in this one.
     var scores: Range<UInt64> {
-        let shift = UInt64(2 * (Self.stepsMax - steps))
+        let shift = UInt64(2 * (Self.bitsPerAxisMax - bitsPerAxis))
         return number << shift..<(number + 1) << shift
     }
 
     /// Returns the cell itself, then its neighbours to the north, south, east and west, then the diagonal ones. A coarse grid has fewer.
-    func surroundings(wrappingAtPoles: Bool) -> [GeoCell] {
+    func withNeighbours(wrappingAtPoles: Bool) -> [GeoCell] {
         var cells: [GeoCell] = []
         for (east, north) in [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)] {
-            let row = wrappingAtPoles ? (Int(row) + north + sideCount) % sideCount : Int(row) + north
-            guard 0..<sideCount ~= row else { continue }
+            let row = wrappingAtPoles ? (Int(row) + north + cellsPerSide) % cellsPerSide : Int(row) + north
+            guard 0..<cellsPerSide ~= row else { continue }
             // Columns wrap around from east to west.
-            let column = (Int(column) + east + sideCount) % sideCount
-            let cell = GeoCell(steps: steps, column: UInt32(column), row: UInt32(row))
+            let column = (Int(column) + east + cellsPerSide) % cellsPerSide
+            let cell = GeoCell(bitsPerAxis: bitsPerAxis, column: UInt32(column), row: UInt32(row))
             if !cells.contains(cell) { cells.append(cell) }
         }
         return cells
     }
 
-    private static func spread(_ value: UInt32) -> UInt64 {
+    private static func spreadBits(_ value: UInt32) -> UInt64 {
         (0..<32).reduce(0) { $0 | UInt64(value >> UInt32($1) & 1) << UInt64(2 * $1) }
     }
 
@@ -192,7 +192,7 @@ extension Double {
     }
 
     /// The number with up to 17 decimals, without trailing zeros.
-    fileprivate var shortText: String {
+    fileprivate var trimmedDecimalText: String {
         let text = text(decimals: 17)
         let end = text.lastIndex { $0 != "0" } ?? text.startIndex
         return String(text[end] == "." ? text[..<end] : text[...end])

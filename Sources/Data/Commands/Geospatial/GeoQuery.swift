@@ -33,7 +33,7 @@ struct GeoQuery: Equatable, Sendable {
     var order: Order = .unsorted
     var countMax: Int = .max
     /// `ANY`: whether the search stops at the first `countMax` matches, even if there are nearer ones.
-    var takesAny: Bool = false
+    var stopsAtCountMax: Bool = false
 
     /// Numbers that the center and the area do not use are encoded as 0. A center member, or a polygon's vertices, follow as a string.
     mutating func operands(_ coder: inout OperandCoder) {
@@ -61,13 +61,13 @@ struct GeoQuery: Equatable, Sendable {
         coder.score(&up)
         coder.choice(&order)
         coder.number(&countMax)
-        coder.flag(&takesAny)
+        coder.flag(&stopsAtCountMax)
         coder.trailingString(&member)
         let point = GeoPoint(longitude: longitude.number, latitude: latitude.number)
         coder.require(point.isValid && across.number >= 0 && up.number >= 0 && countMax > 0, "a geospatial search")
         guard shape < 2 else {
             let bytes = member ?? []
-            func number(at offset: Int) -> Double { Double(bitPattern: bytes.orderedNumber(at: offset)) }
+            func number(at offset: Int) -> Double { Double(bitPattern: bytes.bigEndianNumber(at: offset)) }
             let corners: [GeoPoint] = stride(from: 0, to: bytes.count, by: 16).map {
                 GeoPoint(longitude: number(at: $0), latitude: number(at: $0 + 8))
             }
@@ -99,10 +99,10 @@ struct GeoQuery: Equatable, Sendable {
             for candidate in candidates {
                 guard let distance = area.distance(origin, GeoPoint(candidate.score)) else { continue }
                 matches.append(Match(member: candidate.member, score: candidate.score, distance: distance))
-                if takesAny, matches.count == countMax { break search }
+                if stopsAtCountMax, matches.count == countMax { break search }
             }
         }
-        if order == .unsorted { return .success(Array(GeoOrder(of: area, around: origin).sorted(matches).prefix(countMax))) }
+        if order == .unsorted { return .success(Array(UnsortedGeoOrder(of: area, around: origin).sorted(matches).prefix(countMax))) }
         matches.sort { order == .nearestFirst ? $0.distance < $1.distance : $0.distance > $1.distance }
         return .success(Array(matches.prefix(countMax)))
     }
@@ -143,10 +143,12 @@ extension GeoQuery.Area {
                 corners.reduce((0, 0)) { (max($0.0, abs($1.longitude - center.longitude)), max($0.1, abs($1.latitude - center.latitude))) }
             }
         // A cell and its neighbours cover every point within one cell's width and height.
-        var steps = GeoCell.stepsMax
-        while steps > 0, 2 * GeoPoint.longitudeMax / Double(1 << steps) < width || 2 * GeoPoint.latitudeMax / Double(1 << steps) < height {
-            steps -= 1
+        var bitsPerAxis = GeoCell.bitsPerAxisMax
+        while bitsPerAxis > 0,
+            2 * GeoPoint.longitudeMax / Double(1 << bitsPerAxis) < width || 2 * GeoPoint.latitudeMax / Double(1 << bitsPerAxis) < height
+        {
+            bitsPerAxis -= 1
         }
-        return GeoCell(of: center, steps: steps).surroundings(wrappingAtPoles: false)
+        return GeoCell(of: center, bitsPerAxis: bitsPerAxis).withNeighbours(wrappingAtPoles: false)
     }
 }

@@ -104,13 +104,13 @@ private struct GeoRequest {
     private var area: GeoQuery.Area?
     private var hasCount: Bool = false
     private var unit: GeoUnit = .metres
-    private var withPoint: Bool = false
+    private var withCoordinates: Bool = false
     private var withDistance: Bool = false
-    private var withCell: Bool = false
+    private var withGeohash: Bool = false
     private var destination: Key?
     private var storesDistance: Bool = false
 
-    private var hasDetails: Bool { withPoint || withDistance || withCell }
+    private var hasDetails: Bool { withCoordinates || withDistance || withGeohash }
 
     init(_ request: CommandRequest, _ syntax: Syntax, takesStoreOption: Bool) throws {
         var options = request.options(from: syntax == .searchAndStore ? 3 : 2)
@@ -119,35 +119,35 @@ private struct GeoRequest {
         case .searchAndStore: destination = try request.key(1)
         case .radius, .radiusByMember:
             center = syntax == .radius ? .point(try options.point()) : .member(try options.bytes())
-            try takeArea(from: &options, isBox: false)
+            try parseArea(from: &options, isBox: false)
         }
-        while options.hasMore { try takeOption(from: &options, syntax, takesStoreOption: takesStoreOption) }
+        while options.hasMore { try parseOption(from: &options, syntax, takesStoreOption: takesStoreOption) }
         if case .polygon(let corners)? = area {
             guard center == nil else { throw RequestError.syntax }
-            center = .point(GeoPoint(middleOf: corners))
+            center = .point(GeoPoint(centroidOf: corners))
         }
         guard let center else { throw RequestError("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for \(request.name)") }
         guard let area else { throw RequestError("ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for \(request.name)") }
-        guard !query.takesAny || hasCount else { throw RequestError("ERR the ANY argument requires COUNT argument") }
+        guard !query.stopsAtCountMax || hasCount else { throw RequestError("ERR the ANY argument requires COUNT argument") }
         if destination != nil, hasDetails {
             let name = syntax == .searchAndStore ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"
             throw RequestError("ERR \(name) is not compatible with WITHDIST, WITHHASH and WITHCOORD options")
         }
         // With a count, Redis returns the nearest members.
-        if hasCount, !query.takesAny, query.order == .unsorted { query.order = .nearestFirst }
+        if hasCount, !query.stopsAtCountMax, query.order == .unsorted { query.order = .nearestFirst }
         query.key = try request.key(syntax == .searchAndStore ? 2 : 1)
         query.center = center
         query.area = area
     }
 
-    private mutating func takeOption(from options: inout CommandOptions, _ syntax: Syntax, takesStoreOption: Bool) throws {
+    private mutating func parseOption(from options: inout CommandOptions, _ syntax: Syntax, takesStoreOption: Bool) throws {
         switch options.request.word(try options.next()) {
-        case "WITHCOORD": withPoint = true
+        case "WITHCOORD": withCoordinates = true
         case "WITHDIST": withDistance = true
-        case "WITHHASH": withCell = true
+        case "WITHHASH": withGeohash = true
         case "ASC": query.order = .nearestFirst
         case "DESC": query.order = .farthestFirst
-        case "ANY": query.takesAny = true
+        case "ANY": query.stopsAtCountMax = true
         case "COUNT":
             query.countMax = Int(try options.integer(from: 1, else: "ERR COUNT must be > 0"))
             hasCount = true
@@ -160,15 +160,15 @@ private struct GeoRequest {
             storesDistance = true
         case "FROMMEMBER" where center == nil: center = .member(try options.bytes())
         case "FROMLONLAT" where center == nil && options.remainingCount >= 2: center = .point(try options.point())
-        case "BYPOLYGON" where area == nil && options.hasMore && !takesStoreOption: try takePolygon(from: &options)
-        case "BYRADIUS" where area == nil && options.remainingCount >= 2: try takeArea(from: &options, isBox: false)
-        case "BYBOX" where area == nil && options.remainingCount >= 3: try takeArea(from: &options, isBox: true)
+        case "BYPOLYGON" where area == nil && options.hasMore && !takesStoreOption: try parsePolygon(from: &options)
+        case "BYRADIUS" where area == nil && options.remainingCount >= 2: try parseArea(from: &options, isBox: false)
+        case "BYBOX" where area == nil && options.remainingCount >= 3: try parseArea(from: &options, isBox: true)
         default: throw RequestError.syntax
         }
     }
 
     /// `count longitude latitude …`
-    private mutating func takePolygon(from options: inout CommandOptions) throws {
+    private mutating func parsePolygon(from options: inout CommandOptions) throws {
         let count = try options.integer(from: .min, else: "ERR invalid number of vertices")
         guard count >= 3, count <= options.remainingCount / 2 else {
             throw RequestError("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
@@ -179,7 +179,7 @@ private struct GeoRequest {
     }
 
     /// `radius unit` or `width height unit`
-    private mutating func takeArea(from options: inout CommandOptions, isBox: Bool) throws {
+    private mutating func parseArea(from options: inout CommandOptions, isBox: Bool) throws {
         let request = options.request
         unit = try GeoUnit(request, at: options.index + (isBox ? 2 : 1))
         let lengths = try (isBox ? ["width", "height"] : ["radius"]).map { name in
@@ -208,8 +208,8 @@ private struct GeoRequest {
         guard hasDetails else { return .string(member) }
         var parts = [Reply.string(member)]
         if withDistance { parts.append(.text(unit.text(distance))) }
-        if withCell { parts.append(.integer(Int64(GeoCell(score: score.number).number))) }
-        if withPoint { parts.append(GeoPoint(score).reply) }
+        if withGeohash { parts.append(.integer(Int64(GeoCell(score: score.number).number))) }
+        if withCoordinates { parts.append(GeoPoint(score).reply) }
         return .array(parts)
     }
 }

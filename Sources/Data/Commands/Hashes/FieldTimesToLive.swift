@@ -16,8 +16,8 @@ struct HashExpire: WriteOperation {
     static let commands: [DataCommand] = [
         command("hexpire", .seconds, "Sets the TTL of fields in seconds."),
         command("hpexpire", .milliseconds, "Sets the TTL of fields in milliseconds."),
-        command("hexpireat", .instantInSeconds, "Sets when fields expire, in seconds since 1970."),
-        command("hpexpireat", .instantInMilliseconds, "Sets when fields expire, in milliseconds since 1970."),
+        command("hexpireat", .unixSeconds, "Sets when fields expire, in seconds since 1970."),
+        command("hpexpireat", .unixMilliseconds, "Sets when fields expire, in milliseconds since 1970."),
     ]
 
     /// `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field …`
@@ -26,7 +26,7 @@ struct HashExpire: WriteOperation {
             let timeToLive = try request.timeToLive(2, unit)
             guard try request.integer(2) >= 0 else { throw RequestError("ERR invalid expire time, must be >= 0") }
             var options = request.options(from: 3)
-            let condition: ExpiryCondition? = options.take(["NX": .ifNone, "XX": .ifAny, "GT": .ifLater, "LT": .ifEarlier])
+            let condition: ExpiryCondition? = options.take(["NX": .ifNoTTL, "XX": .ifHasTTL, "GT": .ifLater, "LT": .ifEarlier])
             guard condition == nil || options.take(["NX": 0, "XX": 0, "GT": 0, "LT": 0]) == nil else {
                 throw RequestError("ERR NX and XX, GT or LT options at the same time are not compatible")
             }
@@ -55,7 +55,7 @@ struct HashExpire: WriteOperation {
             try hash.setTimeToLive(timeToLive, of: field, in: &rows)
             return expiry == nil ? 2 : 1
         }
-        try hash.finish(in: &rows, slot: context.slot)
+        try hash.writeHeader(in: &rows, slot: context.slot)
         return .integers(results)
     }
 
@@ -63,8 +63,8 @@ struct HashExpire: WriteOperation {
 
     var redisCommand: CommandText {
         switch timeToLive {
-        case .milliseconds(let span): "HPEXPIRE \(key: key) \(span) \(condition.words) FIELDS \(fields.count) \(fields)"
-        case .until(let instant): "HPEXPIREAT \(key: key) \(instant) \(condition.words) FIELDS \(fields.count) \(fields)"
+        case .milliseconds(let span): "HPEXPIRE \(key: key) \(span) \(condition.commandWords) FIELDS \(fields.count) \(fields)"
+        case .until(let instant): "HPEXPIREAT \(key: key) \(instant) \(condition.commandWords) FIELDS \(fields.count) \(fields)"
         case .unlimited, .unchanged: .unavailable
         }
     }
@@ -99,7 +99,7 @@ struct HashPersist: WriteOperation {
             try hash.setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
             return 1
         }
-        try hash.finish(in: &rows, slot: context.slot)
+        try hash.writeHeader(in: &rows, slot: context.slot)
         return .integers(results)
     }
 
@@ -146,13 +146,13 @@ struct HashGetAndExpire: WriteOperation {
             try budget.spend(field.value.count)
             return reads.value(of: field.subkey, byteCount: \.count) { field.value }
         }
-        try hash.finish(in: &rows, slot: context.slot)
+        try hash.writeHeader(in: &rows, slot: context.slot)
         return .values(values)
     }
 
     func events(for key: Key) -> [KeyEvent] { [timeToLive == .unlimited ? .hash("hpersist") : timeToLive.fieldEvent] }
 
-    var redisCommand: CommandText { "HGETEX \(key: key) \(timeToLive.words(unlimited: "PERSIST")) FIELDS \(fields.count) \(fields)" }
+    var redisCommand: CommandText { "HGETEX \(key: key) \(timeToLive.commandWords(unlimited: "PERSIST")) FIELDS \(fields.count) \(fields)" }
 }
 
 /// Sets fields with a TTL. Returns 0 if the condition does not hold, and otherwise 1.
@@ -208,7 +208,7 @@ struct HashSetWithTTL: WriteOperation {
             try hash.putField(value, at: subkey, insteadOf: rows.element(subkey, of: hash.header), in: &rows, context)
             try hash.setTimeToLive(timeToLive, of: Element(subkey: subkey, value: value), in: &rows)
         }
-        try hash.finish(in: &rows, slot: context.slot)
+        try hash.writeHeader(in: &rows, slot: context.slot)
         return .integer(holds ? 1 : 0)
     }
 
@@ -230,28 +230,28 @@ struct HashSetWithTTL: WriteOperation {
     var redisCommand: CommandText {
         let ofFields: CommandText = "\("FNX", if: condition == .ifNoneExists) \("FXX", if: condition == .ifAllExist)"
         let count = fieldsAndValues.count / 2
-        return "HSETEX \(key: key) \(keyCondition.words) \(ofFields) \(timeToLive.words()) FIELDS \(count) \(fieldsAndValues)"
+        return "HSETEX \(key: key) \(keyCondition.commandWords) \(ofFields) \(timeToLive.commandWords()) FIELDS \(count) \(fieldsAndValues)"
     }
 }
 
 /// Returns for each field its TTL or its expiry time, in milliseconds.
 struct HashTimes: ReadOperation {
     var key: Key = []
-    var isInstant: Bool = false
+    var isAbsoluteTime: Bool = false
     var fields: [Bytes] = []
 
     static let commands: [DataCommand] = [
         command("httl", .seconds, "Returns the TTL of fields in seconds."),
         command("hpttl", .milliseconds, "Returns the TTL of fields in milliseconds."),
-        command("hexpiretime", .instantInSeconds, "Returns when fields expire, in seconds since 1970."),
-        command("hpexpiretime", .instantInMilliseconds, "Returns when fields expire, in milliseconds since 1970."),
+        command("hexpiretime", .unixSeconds, "Returns when fields expire, in seconds since 1970."),
+        command("hpexpiretime", .unixMilliseconds, "Returns when fields expire, in milliseconds since 1970."),
     ]
 
     private static func command(_ name: String, _ unit: TimeUnit, _ summary: String) -> DataCommand {
         let form: ReplyForm = unit.isInSeconds ? .integers { .array($0.map { .number($0?.inSeconds) }) } : .integers
         return DataCommand(name, arity: -5, .fastRead, keys: .reads, .hash, since: "7.4.0", complexity: "O(N)", summary) {
             let (key, fields) = try $0.keyAndFields(at: 2)
-            return .read(HashTimes(key: key, isInstant: unit.isInstant, fields: fields), form)
+            return .read(HashTimes(key: key, isAbsoluteTime: unit.isAbsoluteTime, fields: fields), form)
         }
     }
 
@@ -259,20 +259,20 @@ struct HashTimes: ReadOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
-        coder.flag(&isInstant)
+        coder.flag(&isAbsoluteTime)
         coder.strings(&fields)
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let hash = try rows.collection(of: key, .hash) else { return .integers(fields.map { _ in noSuchField }) }
-        let due = try rows.dueFields(of: hash)
+        let due = try rows.expiredFields(of: hash)
         let now = max(context.now, rows.time)
         return .integers(
             try fields.map { name in
                 let subkey = MemberSubkey.of(name)
                 guard !due.contains(subkey), try rows.element(subkey, of: hash) != nil else { return noSuchField }
                 guard let time = try rows.expiry(ofFieldAt: subkey, of: hash) else { return noTimeToLive }
-                return Int64(clamping: isInstant ? time : time - min(time, now))
+                return Int64(clamping: isAbsoluteTime ? time : time - min(time, now))
             })
     }
 }
@@ -286,10 +286,10 @@ extension HashExpire: SlicedWrite {
         get { fields }
         set { fields = newValue }
     }
-    var itemWork: Int { OpenCollection.fieldExpiryWork }
+    var workPerItem: Int { OpenCollection.fieldExpiryWork }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }
 
@@ -298,10 +298,10 @@ extension HashPersist: SlicedWrite {
         get { fields }
         set { fields = newValue }
     }
-    var itemWork: Int { OpenCollection.fieldExpiryWork }
+    var workPerItem: Int { OpenCollection.fieldExpiryWork }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }
 
@@ -310,11 +310,11 @@ extension HashGetAndExpire: SlicedWrite {
         get { fields }
         set { fields = newValue }
     }
-    var itemWork: Int { OpenCollection.fieldExpiryWork }
+    var workPerItem: Int { OpenCollection.fieldExpiryWork }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
-            try progress.refusal(ofAnswering: slice.fields, of: key, rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
+            try progress.addValuesToAnswerSize(ofAnswering: slice.fields, of: key, rows, in: context)
         }
     }
 }
@@ -324,14 +324,14 @@ extension HashSetWithTTL: SlicedWrite {
         get { fieldsAndValues }
         set { fieldsAndValues = newValue }
     }
-    var itemWork: Int { OpenCollection.fieldExpiryWork / 2 }
-    var groupCount: Int { 2 }
+    var workPerItem: Int { OpenCollection.fieldExpiryWork / 2 }
+    var itemsPerGroup: Int { 2 }
 
-    func joined(_ outcomes: [Outcome]) -> Outcome { outcomes[0] }
+    func combinedOutcome(_ outcomes: [Outcome]) -> Outcome { outcomes[0] }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let always = HashSetWithTTL(key: key, timeToLive: timeToLive, fieldsAndValues: fieldsAndValues)
-        return try proceedInSlices(&progress, on: &rows, in: context, of: always) { slice, _, rows in
+        return try applyNextSlice(&progress, on: &rows, in: context, of: always) { slice, _, rows in
             // Don't remove the expired fields yet. If they are the last fields, the key and its TTL would go with them.
             try slice.conditionsHold(afterExpiryIn: rows) ? nil : slice.apply(to: &rows, in: context)
         }

@@ -31,9 +31,9 @@ struct HashAll: ReadOperation {
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let hash = try rows.collection(of: key, .hash) else { return .values([]) }
-        let due = try rows.dueFields(of: hash)
+        let due = try rows.expiredFields(of: hash)
         var answer = BoundedAnswer(expecting: Int(clamping: hash.count &* 2))
-        try rows.expectToRead(elementCount: hash.count)
+        try rows.announceRead(elementCount: hash.count)
         if due.isEmpty, hash.count > SmallCollection.countMax,
             try rows.tryReadingInPlace(
                 MemberSubkey.all, of: hash.id,

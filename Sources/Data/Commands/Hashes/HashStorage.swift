@@ -6,43 +6,45 @@ package import DecreeRows
 /// same way as expired keys (see `RowContent.row`).
 package enum FieldExpiry {
     private static let timeTag: UInt8 = 2
-    private static let orderTag: UInt8 = 3
-    static let all = ElementRange(under: [orderTag])
+    private static let indexTag: UInt8 = 3
+    static let all = ElementRange(under: [indexTag])
     static let times = ElementRange(under: [timeTag])
 
     /// Whether writing this element may give a field a TTL. Elements of other collection types can be false positives.
-    package static func mayStartTTL(with value: Bytes, at subkey: Bytes) -> Bool { value.isEmpty && subkey.first == orderTag }
+    package static func mayStartTTL(with value: Bytes, at subkey: Bytes) -> Bool { value.isEmpty && subkey.first == indexTag }
 
     /// Returns the subkey that holds a field's expiry time. `field` is the field's own subkey.
     static func subkey(of field: Bytes) -> Bytes { [timeTag] + field.dropFirst() }
-    static func order(_ time: UInt64, _ field: Bytes) -> Bytes { [orderTag] + Bytes(ordered: time) + field.dropFirst() }
-    static func field(atTime subkey: Bytes) -> Bytes { [1] + subkey.dropFirst() }
-    static func field(atOrder subkey: Bytes) -> Bytes { [1] + subkey.dropFirst(9) }
-    static func time(atOrder subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
-    static func expired(by time: UInt64) -> ElementRange { ElementRange(from: all.lower, to: order(time &+ 1, [])) }
+    static func indexSubkey(_ time: UInt64, _ field: Bytes) -> Bytes { [indexTag] + Bytes(ordered: time) + field.dropFirst() }
+    static func field(atTimeSubkey subkey: Bytes) -> Bytes { [1] + subkey.dropFirst() }
+    static func field(atIndexSubkey subkey: Bytes) -> Bytes { [1] + subkey.dropFirst(9) }
+    static func time(atIndexSubkey subkey: Bytes) -> UInt64 { subkey.bigEndianNumber(at: 1) }
+    static func expired(by time: UInt64) -> ElementRange { ElementRange(from: all.lower, to: indexSubkey(time &+ 1, [])) }
 }
 
 extension ReadableRows {
     /// The subkeys of fields that have expired and are not removed yet.
-    func dueFields(of hash: Collection) throws -> Set<Bytes> {
+    func expiredFields(of hash: Collection) throws -> Set<Bytes> {
         guard hash.kind == .hash, let first = hash.details.first, first <= time else { return [] }
-        return Set(try allElements(in: FieldExpiry.expired(by: time), of: hash).lazy.map { FieldExpiry.field(atOrder: $0.subkey) })
+        return Set(try allElements(in: FieldExpiry.expired(by: time), of: hash).lazy.map { FieldExpiry.field(atIndexSubkey: $0.subkey) })
     }
 
     /// Returns how many of the key's fields have expired at `time`, up to `limit`. Returns 0 if the key is not a hash.
-    package func dueFieldCount(of key: Key, at time: UInt64, limit: Int) throws -> Int {
-        guard try state(of: key)?.kind == .hash, let hash = try collection(of: key), isDue(hash.details.first, at: time) else { return 0 }
+    package func expiredFieldCount(of key: Key, at time: UInt64, limit: Int) throws -> Int {
+        guard try state(of: key)?.kind == .hash, let hash = try collection(of: key), hasExpiryPassed(hash.details.first, at: time) else {
+            return 0
+        }
         return try elements(in: FieldExpiry.expired(by: time), of: hash, limit: limit).count
     }
 
     /// Returns the expiry time of the field with this subkey, or nil if it has no TTL.
     func expiry(ofFieldAt field: Bytes, of hash: Collection) throws -> UInt64? {
-        try element(FieldExpiry.subkey(of: field), of: hash)?.orderedNumber()
+        try element(FieldExpiry.subkey(of: field), of: hash)?.bigEndianNumber()
     }
 
     /// Returns the earliest field expiry, if any, as the value for the hash's `details`.
     func earliestExpiry(of hash: Collection) throws -> [UInt64] {
-        try elements(in: FieldExpiry.all, of: hash, limit: 1).map { FieldExpiry.time(atOrder: $0.subkey) }
+        try elements(in: FieldExpiry.all, of: hash, limit: 1).map { FieldExpiry.time(atIndexSubkey: $0.subkey) }
     }
 
     package func hasFields(of hash: Collection, expiringAfter start: UInt64, through end: UInt64) throws -> Bool {
@@ -53,46 +55,50 @@ extension ReadableRows {
 
 extension Rows {
     /// Removes a hash's expired fields. The key must be a hash, or not exist.
-    package mutating func removeDueFields(of key: Key, slot: UInt64) throws { try openExistingHash(key)?.finish(in: &self, slot: slot) }
+    package mutating func removeExpiredFields(of key: Key, slot: UInt64) throws {
+        try openExistingHash(key)?.writeHeader(in: &self, slot: slot)
+    }
 
-    package func hasDueFields(of key: Key, moreThan count: Int) throws -> Bool {
+    package func hasExpiredFields(of key: Key, moreThan count: Int) throws -> Bool {
         guard case .collection(let hash)? = try found(at: key, reading: 0)?.content, hash.kind == .hash else { return false }
-        return try isDue(hash.details.first, at: time)
+        return try hasExpiryPassed(hash.details.first, at: time)
             && elements(in: FieldExpiry.expired(by: time), of: hash, limit: count + 1).count > count
     }
 
     /// Returns true if this step has enough work left to remove all expired fields. Otherwise it removes some, and returns false. It always
     /// leaves one field, so that the key keeps its row.
-    package mutating func drainDueFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
-        guard var hash = try OpenCollection(existing: key, .hash, in: self), isDue(hash.header.details.first, at: time) else { return true }
-        let limit = min(progress.affordable(OpenCollection.fieldExpiryWork), Int(clamping: hash.header.count))
+    package mutating func drainExpiredFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
+        guard var hash = try OpenCollection(existing: key, .hash, in: self), hasExpiryPassed(hash.header.details.first, at: time) else {
+            return true
+        }
+        let limit = min(progress.affordableCount(OpenCollection.fieldExpiryWork), Int(clamping: hash.header.count))
         let due = try elements(in: FieldExpiry.expired(by: time), of: hash.header, limit: limit + 1)
         progress.workLeft -= due.count * OpenCollection.fieldExpiryWork
         guard due.count > limit else { return true }
         for entry in due.dropLast() {
-            let subkey = FieldExpiry.field(atOrder: entry.subkey)
+            let subkey = FieldExpiry.field(atIndexSubkey: entry.subkey)
             if let field = try elementWithSubkey(subkey, of: hash.header) { try hash.expireField(field, in: &self) }
         }
-        try hash.finish(in: &self, slot: slot)
+        try hash.writeHeader(in: &self, slot: slot)
         return false
     }
 
     /// Opens or creates a hash, and removes its expired fields, as every change to a hash must do first.
     mutating func openHash(_ key: Key) throws -> OpenCollection {
         var hash = try OpenCollection(key, .hash, in: self)
-        try removeDueFields(of: &hash)
+        try removeExpiredFields(of: &hash)
         return hash
     }
 
     mutating func openExistingHash(_ key: Key) throws -> OpenCollection? {
         guard var hash = try OpenCollection(existing: key, .hash, in: self) else { return nil }
-        try removeDueFields(of: &hash)
+        try removeExpiredFields(of: &hash)
         return hash
     }
 
-    private mutating func removeDueFields(of hash: inout OpenCollection) throws {
+    private mutating func removeExpiredFields(of hash: inout OpenCollection) throws {
         guard !hash.header.details.isEmpty else { return }
-        for field in try dueFields(of: hash.header).sorted(by: { $0.precedes($1) }) {
+        for field in try expiredFields(of: hash.header).sorted(by: { $0.precedes($1) }) {
             if let due = try elementWithSubkey(field, of: hash.header) { try hash.expireField(due, in: &self) }
         }
     }
@@ -118,11 +124,11 @@ extension OpenCollection {
         guard old != nil || time != nil else { return }
         if let old {
             try remove(Element(subkey: subkey, value: old), from: &rows)
-            try remove(Element(subkey: FieldExpiry.order(old.orderedNumber(), field), value: []), from: &rows)
+            try remove(Element(subkey: FieldExpiry.indexSubkey(old.bigEndianNumber(), field), value: []), from: &rows)
         }
         if let time {
             try put(Bytes(ordered: time), at: subkey, insteadOf: nil, in: &rows)
-            try put([], at: FieldExpiry.order(time, field), insteadOf: nil, in: &rows)
+            try put([], at: FieldExpiry.indexSubkey(time, field), insteadOf: nil, in: &rows)
             header.details = [min(header.details.first ?? time, time)]
         }
         hasChangedFieldTTLs = true

@@ -48,7 +48,7 @@ package struct HashSet: WriteOperation {
             try hash.putField(value, at: subkey, insteadOf: old, in: &rows, context)
             try hash.setExpiry(nil, ofFieldAt: subkey, in: &rows)
         }
-        try hash.finish(in: &rows, slot: context.slot)
+        try hash.writeHeader(in: &rows, slot: context.slot)
         return .integer(added)
     }
 
@@ -183,7 +183,7 @@ extension Rows {
         let old = try element(subkey, of: hash.header)
         let (value, outcome) = change(old)
         if let value { try hash.putField(value, at: subkey, insteadOf: old, in: &self, context) }
-        try hash.finish(in: &self, slot: context.slot)
+        try hash.writeHeader(in: &self, slot: context.slot)
         return outcome
     }
 }
@@ -198,12 +198,12 @@ extension HashSet: SlicedWrite {
         get { fieldsAndValues }
         set { fieldsAndValues = newValue }
     }
-    var itemWork: Int { (Work.lookUp + Work.write) / 2 }
+    var workPerItem: Int { (Work.lookUp + Work.write) / 2 }
     package var onlyAdds: Bool { true }
-    var groupCount: Int { 2 }
+    var itemsPerGroup: Int { 2 }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }
 
@@ -212,21 +212,22 @@ extension HashTake: SlicedWrite {
         get { fields }
         set { fields = newValue }
     }
-    var itemWork: Int { 2 * Work.lookUp + Work.write }
+    var workPerItem: Int { 2 * Work.lookUp + Work.write }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
-            try progress.refusal(ofAnswering: slice.fields, of: key, rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
+            try progress.addValuesToAnswerSize(ofAnswering: slice.fields, of: key, rows, in: context)
         }
     }
 }
 
 extension WriteProgress {
     /// Adds these fields' values to the answer's size. Returns a failure once the answer is too large, and otherwise nil.
-    mutating func refusal(ofAnswering fields: [Bytes], of key: Key, _ rows: some ReadableRows, in context: OperationContext) throws
+    mutating func addValuesToAnswerSize(ofAnswering fields: [Bytes], of key: Key, _ rows: some ReadableRows, in context: OperationContext)
+        throws
         -> Outcome?
     {
-        answerFits(with: .values(try rows.memberValues(fields, of: key, .hash, budget: context.budget)), in: context)
+        addToAnswerSize(with: .values(try rows.memberValues(fields, of: key, .hash, budget: context.budget)), in: context)
             ? nil : .failed(.answersTooLarge)
     }
 }

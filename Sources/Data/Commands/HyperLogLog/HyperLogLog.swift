@@ -6,13 +6,13 @@ package struct HyperLogLog: Hashable {
     private static let indexBits: Int = 14
     private static let registerCount: Int = 1 << indexBits
     /// The number of hash bits in which a register counts zeros.
-    private static let countedBits: Int = 64 - indexBits
+    private static let zeroRunBits: Int = 64 - indexBits
     private static let headerBytes: Int = 16
     private static let denseBytes: Int = registerCount * 6 / 8
     /// Above this size the sparse encoding would save little.
     private static let sparseBytesMax: Int = 3000
 
-    private enum Form: UInt8 {
+    private enum Encoding: UInt8 {
         case dense, sparse
     }
 
@@ -30,7 +30,7 @@ package struct HyperLogLog: Hashable {
     private static func register(of element: UnsafeRawBufferPointer) -> (index: Int, count: UInt8) {
         let hash = hash(element)
         // Set a sentinel bit to bound the run of zeros.
-        let rest = hash >> UInt64(indexBits) | 1 << UInt64(countedBits)
+        let rest = hash >> UInt64(indexBits) | 1 << UInt64(zeroRunBits)
         return (Int(hash & UInt64(registerCount - 1)), UInt8(rest.trailingZeroBitCount + 1))
     }
 
@@ -46,8 +46,8 @@ package struct HyperLogLog: Hashable {
         var histogram = [Double](repeating: 0, count: 64)
         for register in registers { histogram[Int(register)] += 1 }
         let size = Double(Self.registerCount)
-        var sum = size * Self.tau((size - histogram[Self.countedBits + 1]) / size)
-        for value in (1...Self.countedBits).reversed() { sum = (sum + histogram[value]) / 2 }
+        var sum = size * Self.tau((size - histogram[Self.zeroRunBits + 1]) / size)
+        for value in (1...Self.zeroRunBits).reversed() { sum = (sum + histogram[value]) / 2 }
         sum += size * Self.sigma(histogram[0] / size)
         // A client can SET registers that no elements produce, and then the estimate may be infinite.
         let estimate = (0.721347520444481703680 * size * size / sum).rounded()
@@ -105,11 +105,11 @@ package struct HyperLogLog: Hashable {
 
 /// Redis's format: `HYLL`, the registers' encoding, three unused bytes, the cached estimate, and the registers.
 extension HyperLogLog {
-    private static let name = Bytes("HYLL".utf8)
+    private static let magic = Bytes("HYLL".utf8)
 
     /// Returns nil if the bytes are not a valid HyperLogLog.
     package init?(_ bytes: Bytes) {
-        guard bytes.count >= Self.headerBytes, bytes.starts(with: Self.name), let form = Form(rawValue: bytes[4]) else { return nil }
+        guard bytes.count >= Self.headerBytes, bytes.starts(with: Self.magic), let form = Encoding(rawValue: bytes[4]) else { return nil }
         let body = bytes[Self.headerBytes...]
         switch form {
         case .dense:
@@ -148,15 +148,15 @@ extension HyperLogLog {
 
     var bytes: Bytes {
         let sparse = sparseBody
-        let form: Form = sparse == nil ? .dense : .sparse
+        let form: Encoding = sparse == nil ? .dense : .sparse
         return Self.header(form) + (sparse ?? denseBody)
     }
 
     /// Returns the header. It sets the highest bit of the cached estimate, which marks the estimate as stale.
-    private static func header(_ form: Form) -> Bytes { name + [form.rawValue, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80] }
+    private static func header(_ form: Encoding) -> Bytes { magic + [form.rawValue, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80] }
 
     static func isDense(_ bytes: Bytes) -> Bool {
-        bytes.count == headerBytes + denseBytes && bytes.starts(with: name) && bytes[4] == Form.dense.rawValue
+        bytes.count == headerBytes + denseBytes && bytes.starts(with: magic) && bytes[4] == Encoding.dense.rawValue
     }
 
     /// Adds an element directly to the dense encoding, without decoding and encoding all registers.
@@ -190,7 +190,7 @@ extension HyperLogLog {
             let value = registers[index]
             var end = index + 1
             // Nearly all registers of a sparse form are 0.
-            while value == 0, end + 8 <= registers.count, registers.orderedNumber(at: end) == 0 { end += 8 }
+            while value == 0, end + 8 <= registers.count, registers.bigEndianNumber(at: end) == 0 { end += 8 }
             while end < registers.count, registers[end] == value, value == 0 || end - index < 4 { end += 1 }
             let count = end - index
             if value > 0 {

@@ -28,12 +28,12 @@ struct HyperLogLogAdd: ComputedWrite {
         let stored = try rows.value(of: key)
         if var dense = stored, HyperLogLog.isDense(dense) {
             let changedCount = elements.count { $0.withUnsafeBytes { HyperLogLog.add($0, toDense: &dense) } }
-            return changedCount > 0 ? HyperLogLog.storing(dense, at: key, bytesMax: valueBytesMax, .integer(1)) : (.integer(0), [])
+            return changedCount > 0 ? HyperLogLog.effectsOfStoring(dense, at: key, bytesMax: valueBytesMax, .integer(1)) : (.integer(0), [])
         }
         guard var sketch = stored.map({ HyperLogLog($0) }) ?? HyperLogLog() else { return (.failed(.notAHyperLogLog), []) }
         var isChanged = stored == nil
         for element in elements where element.withUnsafeBytes({ sketch.add($0) }) { isChanged = true }
-        return isChanged ? HyperLogLog.storing(sketch.bytes, at: key, bytesMax: valueBytesMax, .integer(1)) : (.integer(0), [])
+        return isChanged ? HyperLogLog.effectsOfStoring(sketch.bytes, at: key, bytesMax: valueBytesMax, .integer(1)) : (.integer(0), [])
     }
 
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
@@ -85,7 +85,7 @@ struct HyperLogLogMerge: ComputedWrite {
 
     func effects(on rows: some ReadableRows, in context: OperationContext) throws -> (outcome: Outcome, writes: [any WriteOperation]) {
         guard let union = try HyperLogLog(merging: [destination] + sources, in: rows) else { return (.failed(.notAHyperLogLog), []) }
-        return HyperLogLog.storing(union.bytes, at: destination, bytesMax: valueBytesMax, .done)
+        return HyperLogLog.effectsOfStoring(union.bytes, at: destination, bytesMax: valueBytesMax, .done)
     }
 
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
@@ -110,7 +110,7 @@ extension HyperLogLog {
     }
 
     /// Returns the effects that store `value`. The key keeps its TTL.
-    fileprivate static func storing(_ value: Bytes, at key: Key, bytesMax: Int, _ outcome: Outcome) -> (
+    fileprivate static func effectsOfStoring(_ value: Bytes, at key: Key, bytesMax: Int, _ outcome: Outcome) -> (
         outcome: Outcome, writes: [any WriteOperation]
     ) {
         guard value.count <= bytesMax else { return (.failed(.valueTooLarge), []) }

@@ -16,8 +16,8 @@ package struct Expire: WriteOperation {
     package static let commands: [DataCommand] = [
         command("expire", .seconds, since: "1.0.0", "Sets a key's TTL in seconds."),
         command("pexpire", .milliseconds, since: "2.6.0", "Sets a key's TTL in milliseconds."),
-        command("expireat", .instantInSeconds, since: "1.2.0", "Sets a key's expiry time, in seconds since 1970."),
-        command("pexpireat", .instantInMilliseconds, since: "2.6.0", "Sets a key's expiry time, in milliseconds since 1970."),
+        command("expireat", .unixSeconds, since: "1.2.0", "Sets a key's expiry time, in seconds since 1970."),
+        command("pexpireat", .unixMilliseconds, since: "2.6.0", "Sets a key's expiry time, in milliseconds since 1970."),
         DataCommand("persist", arity: 2, [.write, .fast], keys: .updates, .generic, since: "2.2.0", "Lets a key live until it is deleted.")
         { .write(Expire(key: try $0.key(1), .unlimited), .integer) },
     ]
@@ -49,8 +49,8 @@ package struct Expire: WriteOperation {
             throw RequestError("ERR NX and XX, GT or LT options at the same time are not compatible")
         }
         guard !isLater || !isEarlier else { throw RequestError("ERR GT and LT options at the same time are not compatible") }
-        if isEarlier { return isAny ? .ifAnyAndEarlier : .ifEarlier }
-        return isNone ? .ifNone : isLater ? .ifLater : isAny ? .ifAny : .always
+        if isEarlier { return isAny ? .ifHasTTLAndEarlier : .ifEarlier }
+        return isNone ? .ifNoTTL : isLater ? .ifLater : isAny ? .ifHasTTL : .always
     }
 
     package var code: OperationCode { .kind(20, hasTime: true) }
@@ -81,11 +81,11 @@ package struct Expire: WriteOperation {
         let option =
             switch condition {
             case .always: ""
-            case .ifNone: " NX"
-            case .ifAny: " XX"
+            case .ifNoTTL: " NX"
+            case .ifHasTTL: " XX"
             case .ifLater: " GT"
             case .ifEarlier: " LT"
-            case .ifAnyAndEarlier: " XX LT"
+            case .ifHasTTLAndEarlier: " XX LT"
             }
         return switch timeToLive {
         case .unlimited: "PERSIST \(quoted(key))"
@@ -97,8 +97,8 @@ package struct Expire: WriteOperation {
 
     package var redisCommand: CommandText {
         switch timeToLive {
-        case .milliseconds(let span): "PEXPIRE \(key: key) \(span) \(condition.words)"
-        case .until(let instant): "PEXPIREAT \(key: key) \(instant) \(condition.words)"
+        case .milliseconds(let span): "PEXPIRE \(key: key) \(span) \(condition.commandWords)"
+        case .until(let instant): "PEXPIREAT \(key: key) \(instant) \(condition.commandWords)"
         case .unlimited: "PERSIST \(key: key)"
         case .unchanged: .unavailable
         }
@@ -139,33 +139,33 @@ struct GetAndExpire: WriteOperation {
     func events(for key: Key) -> [KeyEvent] { Expire(key: key, timeToLive).events(for: key) }
     func text(_ quoted: Quoting) -> String { "GETEX \(quoted(key))\(timeToLive.optionText)" }
 
-    var redisCommand: CommandText { "GETEX \(key: key) \(timeToLive.words(unlimited: "PERSIST"))" }
+    var redisCommand: CommandText { "GETEX \(key: key) \(timeToLive.commandWords(unlimited: "PERSIST"))" }
 }
 
 /// Returns a key's TTL in milliseconds: -1 if it does not expire, and -2 if it does not exist.
 package struct GetTimeToLive: ReadOperation {
     package var key: Key
     /// Whether to return the absolute expiry time instead.
-    package var isInstant: Bool
+    package var isAbsoluteTime: Bool
 
-    package init(key: Key = [], isInstant: Bool = false) {
+    package init(key: Key = [], isAbsoluteTime: Bool = false) {
         self.key = key
-        self.isInstant = isInstant
+        self.isAbsoluteTime = isAbsoluteTime
     }
 
     package static let commands: [DataCommand] = [
         command("ttl", .seconds, since: "1.0.0", "Returns a key's TTL in seconds."),
         command("pttl", .milliseconds, since: "2.6.0", "Returns a key's TTL in milliseconds."),
-        command("expiretime", .instantInSeconds, since: "7.0.0", "Returns when a key expires, in seconds since 1970."),
-        command("pexpiretime", .instantInMilliseconds, since: "7.0.0", "Returns when a key expires, in milliseconds since 1970."),
+        command("expiretime", .unixSeconds, since: "7.0.0", "Returns when a key expires, in seconds since 1970."),
+        command("pexpiretime", .unixMilliseconds, since: "7.0.0", "Returns when a key expires, in milliseconds since 1970."),
     ]
 
     private static func command(_ name: String, _ unit: TimeUnit, since: String, _ summary: String) -> DataCommand {
         let form = ReplyForm.integer { .integer(unit.isInSeconds ? $0.inSeconds : $0) }
         return DataCommand(
-            name, arity: 2, .fastRead, keys: .reads, .generic, tips: unit.isInstant ? [] : [.anyOutput], since: since, summary
+            name, arity: 2, .fastRead, keys: .reads, .generic, tips: unit.isAbsoluteTime ? [] : [.anyOutput], since: since, summary
         ) {
-            .read(GetTimeToLive(key: try $0.key(1), isInstant: unit.isInstant), form)
+            .read(GetTimeToLive(key: try $0.key(1), isAbsoluteTime: unit.isAbsoluteTime), form)
         }
     }
 
@@ -173,14 +173,14 @@ package struct GetTimeToLive: ReadOperation {
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
-        coder.flag(&isInstant)
+        coder.flag(&isAbsoluteTime)
     }
 
     package func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let state = try rows.state(of: key) else { return .integer(-2) }
         guard let expiresAt = state.expiresAt else { return .integer(-1) }
         let now = max(context.now, rows.time)
-        return .integer(Int64(clamping: isInstant ? expiresAt : expiresAt > now ? expiresAt - now : 0))
+        return .integer(Int64(clamping: isAbsoluteTime ? expiresAt : expiresAt > now ? expiresAt - now : 0))
     }
 }
 

@@ -64,11 +64,11 @@ struct GetEncoding: ReadOperation {
         }
     }
 
-    private static let embeddedBytesMax: Int64 = 44
+    private static let embstrBytesMax: Int64 = 44
 
     var key: Key = []
     /// How many bytes of a string are needed to decide its encoding.
-    var prefixLength: Int64 = embeddedBytesMax + 1
+    var prefixLength: Int64 = embstrBytesMax + 1
     var hash = Listpack()
     var intsetEntriesMax: Int64 = 0
     var set = Listpack()
@@ -92,7 +92,7 @@ struct GetEncoding: ReadOperation {
         switch $0 {
         case .type(let name?): .text(name)
         case .value(nil): .null
-        case .value(let prefix?): .text(prefix.asInteger != nil ? "int" : prefix.count <= embeddedBytesMax ? "embstr" : "raw")
+        case .value(let prefix?): .text(prefix.asInteger != nil ? "int" : prefix.count <= embstrBytesMax ? "embstr" : "raw")
         default: nil
         }
     }

@@ -78,20 +78,20 @@ package struct Flush: WriteOperation {
     }
 
     /// The id of the last row that a flush has to delete. Nil while the flush still locks its database.
-    package static func lastRow(in progress: WriteProgress) -> UInt64? { progress.numbers.first }
+    package static func lastRowID(in progress: WriteProgress) -> UInt64? { progress.numbers.first }
 
-    package static func setLastRow(_ id: UInt64, in progress: inout WriteProgress) { progress.numbers = [id] }
+    package static func setLastRowID(_ id: UInt64, in progress: inout WriteProgress) { progress.numbers = [id] }
 
     /// Deletes the database's next rows. `progress.count` is the id of the last row examined.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        let lastRow = Self.lastRow(in: progress) ?? .max
-        guard let database, lastRow < .max || rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }
+        let lastRowID = Self.lastRowID(in: progress) ?? .max
+        guard let database, lastRowID < .max || rows.size(of: database) != rows.count else { return try apply(to: &rows, in: context) }
         let indexed = context.rules.usesIndex(of: database) ? database : nil
-        while rows.size(of: database) > 0, progress.count < lastRow {
-            let limit = min(progress.affordable(Self.removalWork), scanCountMax)
+        while rows.size(of: database) > 0, progress.count < lastRowID {
+            let limit = min(progress.affordableCount(Self.removalWork), scanCountMax)
             let page = try rows.keys(after: UInt64(progress.count), limit: limit, onlyIn: indexed)
             guard let last = page.last else { break }
-            for row in page where row.id <= lastRow && Database(of: row.key) == database {
+            for row in page where row.id <= lastRowID && Database(of: row.key) == database {
                 _ = try rows.remove(row.key)
                 progress.workLeft -= Self.removalWork
             }
@@ -146,7 +146,7 @@ package struct CopyKey: WriteOperation {
         }
         let key = try request.key(1)
         let destination = try target.key(2)
-        guard key != destination else { throw .sameKey }
+        guard key != destination else { throw .sameKeyError }
         return .write(CopyKey(key: key, destination: destination, replaces: replaces), .oneOrZero)
     }
 
@@ -173,8 +173,8 @@ package struct CopyKey: WriteOperation {
             copy.header.count = collection.count
             copy.header.details = collection.details
             copy.header.order = collection.order
-            copy.touch()
-            try copy.finish(in: &rows, expiry: state.expiry, slot: context.slot)
+            copy.markChanged()
+            try copy.writeHeader(in: &rows, expiry: state.expiry, slot: context.slot)
         }
         return .set(isApplied: true, previous: nil)
     }
@@ -183,7 +183,7 @@ package struct CopyKey: WriteOperation {
         guard let state = try rows.state(of: key), state.kind != nil, try replaces || rows.state(of: destination) == nil,
             let source = try rows.collection(of: key)
         else { return try apply(to: &rows, in: context) }
-        if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
+        if progress.phase == 0 { return try applyIfWithinBudget(&progress, to: &rows, in: context) }
         var copy = OpenCollection(draft: progress, source.kind, for: destination, in: &rows)
         let (page, isLast) = try progress.page(of: .all, source, in: rows, work: Work.write)
         for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
@@ -192,7 +192,7 @@ package struct CopyKey: WriteOperation {
         copy.header.order = source.order
         progress.draft = copy.header
         guard isLast else { return nil }
-        try copy.finishDraft(in: &rows, expiry: state.expiry, slot: context.slot)
+        try copy.storeDraft(in: &rows, expiry: state.expiry, slot: context.slot)
         return .set(isApplied: true, previous: nil)
     }
 
@@ -232,13 +232,13 @@ package struct RenameKey: WriteOperation {
             "move", arity: 3, [.write, .fast], keys: .readsAndDeletes, .generic, since: "1.0.0", "Moves a key to another database."
         ) {
             let database = try $0.database(at: 2)
-            guard database != $0.database else { throw RequestError.sameKey }
-            return .write(RenameKey(key: try $0.key(1), destination: database.stored($0.bytes(1))), moved)
+            guard database != $0.database else { throw RequestError.sameKeyError }
+            return .write(RenameKey(key: try $0.key(1), destination: database.stored($0.bytes(1))), moveReplyForm)
         },
     ]
 
     /// `MOVE` also replies 0 if the key does not exist.
-    private static let moved = ReplyForm { $0 == .failed(.noSuchKey) ? .integer(0) : ReplyForm.oneOrZero.reply(to: $0) }
+    private static let moveReplyForm = ReplyForm { $0 == .failed(.noSuchKey) ? .integer(0) : ReplyForm.oneOrZero.reply(to: $0) }
 
     package var code: OperationCode { .kind(18) }
     package var hasShortAnswer: Bool { true }
@@ -290,7 +290,7 @@ extension KeyState {
 }
 
 extension RequestError {
-    fileprivate static let sameKey = RequestError("ERR source and destination objects are the same")
+    fileprivate static let sameKeyError = RequestError("ERR source and destination objects are the same")
 }
 
 extension DeleteKeys: SlicedWrite {
@@ -298,9 +298,9 @@ extension DeleteKeys: SlicedWrite {
         get { keys }
         set { keys = newValue }
     }
-    var itemWork: Int { Work.lookUp + Work.write }
+    var workPerItem: Int { Work.lookUp + Work.write }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }

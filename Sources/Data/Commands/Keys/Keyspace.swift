@@ -49,7 +49,7 @@ extension DataCommand {
             case "COUNT": count = min(Int(clamping: try options.integer(from: 1, else: RequestError.syntax.text)), scanCountMax)
             case "TYPE":
                 kind = KeyKind(name: request.arguments.text(try options.next()).lowercased())
-                form = kind == nil ? emptyPage : .page
+                form = kind == nil ? emptyPageForm : .page
             default: throw .syntax
             }
         }
@@ -57,7 +57,7 @@ extension DataCommand {
     }
 
     /// The reply to a scan for an unknown type: no key matches, but the cursor still advances.
-    private static let emptyPage = ReplyForm {
+    private static let emptyPageForm = ReplyForm {
         if case .page(let next, _) = $0 { ReplyForm.page.reply(to: .page(next: next, keys: [])) } else { nil }
     }
 }

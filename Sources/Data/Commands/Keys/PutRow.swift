@@ -112,7 +112,7 @@ package struct PutRow: WriteOperation {
         case .string: try rows.put(key, strings[0], expiry: expiry, slot: context.slot)
         case .collection:
             if isNew { _ = try rows.remove(key) }
-            guard var collection = isNew ? Collection(kind: kind, id: rows.nextCollection) : try rows.collection(of: key, kind) else {
+            guard var collection = isNew ? Collection(kind: kind, id: rows.nextCollectionID) : try rows.collection(of: key, kind) else {
                 return .failed(.noSuchKey)
             }
             for subkey in strings.prefix(Int(removedCount)) { try rows.change(subkey, to: nil, in: &collection) }

@@ -23,7 +23,7 @@ struct ListSet: WriteOperation {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .failed(.noSuchKey) }
         guard let old = try rows.listElement(atIndex: index, of: list.header) else { return .failed(.indexOutOfRange) }
         try list.put(element, at: old.subkey, insteadOf: old.value, in: &rows)
-        try list.finish(in: &rows, slot: context.slot)
+        try list.writeHeader(in: &rows, slot: context.slot)
         return .done
     }
 
@@ -43,7 +43,7 @@ struct ListSet: WriteOperation {
         progress.count = passed
         guard let found else { return isDone ? .failed(.indexOutOfRange) : nil }
         try list.put(element, at: found.subkey, insteadOf: found.value, in: &rows)
-        try list.finish(in: &rows, slot: context.slot)
+        try list.writeHeader(in: &rows, slot: context.slot)
         return .done
     }
 
@@ -95,7 +95,7 @@ struct ListInsert: SteppedWrite {
         guard found != 0 else { return .integer(-1) }
         if neighbour == 0 { try list.push(element, at: side, in: &rows) }
         let isDone = try neighbour == 0 || insert(between: min(found, neighbour), max(found, neighbour), &progress, in: &list, &rows)
-        try list.finish(in: &rows, slot: context.slot)
+        try list.writeHeader(in: &rows, slot: context.slot)
         return isDone ? .integer(Int64(clamping: list.header.count)) : nil
     }
 
@@ -105,22 +105,22 @@ struct ListInsert: SteppedWrite {
     ) throws -> Bool {
         var lower = lower
         var positions = ListPositions(list.header)
-        // If earlier insertions used up the gap, widen it by moving all preceding elements left by `step`.
+        // If earlier insertions used up the gap, widen it by moving all preceding elements left by `spacing`.
         if upper - lower < 2 {
             let before = ElementRange(from: ListPositions.all.lower, to: ListPositions.subkey(upper))
             let (page, isLast) = try progress.page(of: before, list.header, in: rows, work: 2 * Work.write)
             for moved in page {
-                let subkey = ListPositions.subkey(ListPositions.position(of: moved) &- ListPositions.step)
+                let subkey = ListPositions.subkey(ListPositions.position(of: moved) &- ListPositions.spacing)
                 try list.remove(moved, from: &rows)
                 try list.put(moved.value, at: subkey, insteadOf: nil, in: &rows)
             }
             guard isLast else { return false }
-            positions.first &-= ListPositions.step
-            lower &-= ListPositions.step
+            positions.first &-= ListPositions.spacing
+            lower &-= ListPositions.spacing
         }
         let position = lower + (upper - lower) / 2
         try list.put(element, at: ListPositions.subkey(position), insteadOf: nil, in: &rows)
-        positions.inserted(position)
+        positions.recordInsertion(position)
         list.header.count += 1
         list.header.details = positions.details
         return true
@@ -158,12 +158,12 @@ struct ListRemove: SteppedWrite {
         let earlierCount = progress.count
         var found: [ElementRemoval] = []
         // Charge some write work for each element, since any of them may have to be removed.
-        let isDone = try progress.scan(range, of: list.header, in: rows, work: Work.write / 3, expected: ElementPages.firstLimit) {
+        let isDone = try progress.scan(range, of: list.header, in: rows, work: Work.write / 3, expected: ElementPages.firstPageSize) {
             if $0.value == element { found.append(ElementRemoval($0)) }
             return count == 0 || earlierCount + found.count < count.magnitude
         }
         try list.removeListElements(found, from: &rows)
-        try list.finish(in: &rows, slot: context.slot)
+        try list.writeHeader(in: &rows, slot: context.slot)
         progress.count += found.count
         return isDone ? .integer(Int64(progress.count)) : nil
     }
@@ -213,7 +213,7 @@ struct ListTrim: SteppedWrite {
             isDone = found.isLast
         }
         try list.removeListElements(removed, from: &rows)
-        try list.finish(in: &rows, slot: context.slot)
+        try list.writeHeader(in: &rows, slot: context.slot)
         return isDone ? .done : nil
     }
 

@@ -36,7 +36,7 @@ struct ListPush: WriteOperation {
         var list = try OpenCollection(key, .list, in: rows)
         if onlyIfExists, list.header.count == 0 { return .integer(0) }
         for element in elements { try list.push(element, at: end, in: &rows) }
-        try list.finish(in: &rows, slot: context.slot)
+        try list.writeHeader(in: &rows, slot: context.slot)
         return .integer(Int64(clamping: list.header.count))
     }
 
@@ -57,17 +57,17 @@ struct ListPop: PopOperation {
     static let commands: [DataCommand] = [
         popCommand("lpop", .left, "Removes and returns the first elements."),
         popCommand("rpop", .right, "Removes and returns the last elements."),
-        blockingPop("blpop", .left, "Waits for an element, and removes and returns the first one."),
-        blockingPop("brpop", .right, "Waits for an element, and removes and returns the last one."),
+        blockingPopCommand("blpop", .left, "Waits for an element, and removes and returns the first one."),
+        blockingPopCommand("brpop", .right, "Waits for an element, and removes and returns the last one."),
         DataCommand(
             "lmpop", arity: -4, [.write, .movableKeys], keys: .counted(at: 1, .readWrite, .access, .delete), .list, since: "7.0.0",
             complexity: "O(N)", "Removes and returns elements of the first list that has any."
-        ) { try popFirst($0, at: 1).command },
+        ) { try parseMultiKeyPop($0, at: 1).command },
         DataCommand(
             "blmpop", arity: -5, [.write, .movableKeys, .blocking], keys: .counted(at: 2, .readWrite, .access, .delete), .list,
             since: "7.0.0", complexity: "O(N)", "Waits for elements, and removes and returns some."
         ) {
-            let (command, keys) = try popFirst($0, at: 2)
+            let (command, keys) = try parseMultiKeyPop($0, at: 2)
             return .blocking(command, Blocking(keys: keys, awaited: .elements(.list), timeoutMilliseconds: try $0.timeout(1)))
         },
     ]
@@ -84,7 +84,7 @@ struct ListPop: PopOperation {
     }
 
     /// `BLPOP key … timeout`
-    private static func blockingPop(_ name: String, _ end: ListEnd, _ summary: String) -> DataCommand {
+    private static func blockingPopCommand(_ name: String, _ end: ListEnd, _ summary: String) -> DataCommand {
         DataCommand(
             name, arity: -3, [.write, .blocking], keys: .run(1, -2, [.readWrite, .access, .delete]), .list, since: "2.0.0", summary
         ) {
@@ -97,7 +97,9 @@ struct ListPop: PopOperation {
     }
 
     /// `numkeys key … <LEFT | RIGHT> [COUNT count]`
-    private static func popFirst(_ request: CommandRequest, at index: Int) throws(RequestError) -> (command: ParsedCommand, keys: [Key]) {
+    private static func parseMultiKeyPop(_ request: CommandRequest, at index: Int) throws(RequestError) -> (
+        command: ParsedCommand, keys: [Key]
+    ) {
         let (keys, next) = try request.countedKeys(at: index)
         guard next < request.count else { throw .syntax }
         let pop = ListPop(keys: keys, end: try ListEnd(request, next), count: try request.popCount(at: next + 1))
@@ -131,7 +133,7 @@ struct ListPop: PopOperation {
             }
             guard !answer.isTooLong else { return .failed(.answersTooLarge) }
             try list.removeListElements(taken.map(ElementRemoval.init), from: &rows)
-            try list.finish(in: &rows, slot: context.slot)
+            try list.writeHeader(in: &rows, slot: context.slot)
             return Popped(keyIndex: index, values: Array(answer.values)).outcome
         }
         return Popped.nothing
@@ -140,7 +142,7 @@ struct ListPop: PopOperation {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         for (index, key) in keys.enumerated() where count > 1 {
             guard var list = try OpenCollection(existing: key, .list, in: rows) else { continue }
-            if progress.reserveShortPop(count, from: list.header, work: 1 + Work.write) { break }
+            if progress.tryChargingWholePop(count, from: list.header, work: 1 + Work.write) { break }
             let range = ListPositions(list.header).range(from: end)
             if !progress.isRemoving {
                 guard try progress.readPopAnswer(range, of: list.header, in: rows, valueCount: Int(count), { [$0.value] }) else {
@@ -150,7 +152,7 @@ struct ListPop: PopOperation {
             }
             let (removals, isLast) = try progress.removals(in: range, of: list.header, rows, limit: progress.strings.count - progress.count)
             try list.removeListElements(removals, from: &rows)
-            try list.finish(in: &rows, slot: context.slot)
+            try list.writeHeader(in: &rows, slot: context.slot)
             progress.count += removals.count
             return isLast ? Popped(keyIndex: index, values: progress.strings).outcome : nil
         }
@@ -218,11 +220,11 @@ struct ListMove: WriteOperation {
         if destination == source, list.header.count == 1 { return .value(element.value) }
         try list.removeListElements([ElementRemoval(element)], from: &rows)
         if destination != source {
-            try list.finish(in: &rows, slot: context.slot)
+            try list.writeHeader(in: &rows, slot: context.slot)
             list = try OpenCollection(destination, .list, in: rows)
         }
         try list.push(element.value, at: to, in: &rows)
-        try list.finish(in: &rows, slot: context.slot)
+        try list.writeHeader(in: &rows, slot: context.slot)
         return .value(element.value)
     }
 
@@ -236,12 +238,12 @@ extension ListPush: SlicedWrite {
         get { elements }
         set { elements = newValue }
     }
-    var itemWork: Int { Work.write }
+    var workPerItem: Int { Work.write }
     var onlyAdds: Bool { !onlyIfExists }
 
-    func joined(_ outcomes: [Outcome]) -> Outcome { outcomes[outcomes.count - 1] }
+    func combinedOutcome(_ outcomes: [Outcome]) -> Outcome { outcomes[outcomes.count - 1] }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }

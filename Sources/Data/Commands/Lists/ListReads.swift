@@ -24,7 +24,7 @@ struct ListRange: ReadOperation {
         guard let list = try rows.collection(of: key, .list), let indexes = list.indexes(first, last),
             let start = try rows.listElement(atIndex: indexes.lowerBound, of: list)
         else { return .values([]) }
-        try rows.expectToRead(elementCount: UInt64(indexes.count))
+        try rows.announceRead(elementCount: UInt64(indexes.count))
         var answer = BoundedAnswer(expecting: indexes.count)
         let range = ElementRange(from: start.subkey, to: ListPositions.all.upper)
         try rows.forEachElement(in: range, of: list, expected: min(indexes.count, 128)) { element in
@@ -66,7 +66,7 @@ struct ListFind: ReadOperation {
     /// 0 finds all matches. -1 finds one, for a request without `COUNT`.
     var count: Int64 = -1
     /// How many elements are compared. 0 compares all.
-    var lengthMax: Int64 = 0
+    var comparisonsMax: Int64 = 0
 
     static let commands: [DataCommand] = .single(
         "lpos", arity: -3, [.readonly], keys: .reads, .list, since: "6.0.6", complexity: "O(N)",
@@ -82,12 +82,12 @@ struct ListFind: ReadOperation {
             switch word {
             case "RANK" where number == .min:
                 throw RequestError("ERR value is out of range, value must between \(-Int64.max) and \(Int64.max)")
-            case "RANK" where number == 0: throw rankIsZero
+            case "RANK" where number == 0: throw rankIsZeroError
             case "COUNT" where number < 0: throw RequestError("ERR COUNT can't be negative")
             case "MAXLEN" where number < 0: throw RequestError("ERR MAXLEN can't be negative")
             case "RANK": find.rank = number
             case "COUNT": find.count = number
-            case "MAXLEN": find.lengthMax = number
+            case "MAXLEN": find.comparisonsMax = number
             default: throw .syntax
             }
         }
@@ -95,7 +95,7 @@ struct ListFind: ReadOperation {
         return .read(find, find.count < 0 ? .firstInteger : .integers)
     }
 
-    private static let rankIsZero = RequestError(
+    private static let rankIsZeroError = RequestError(
         "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
     )
 
@@ -105,7 +105,7 @@ struct ListFind: ReadOperation {
         coder.key(&key, .read)
         coder.number(&rank)
         coder.number(&count)
-        coder.number(&lengthMax)
+        coder.number(&comparisonsMax)
         coder.string(&element)
     }
 
@@ -118,7 +118,7 @@ struct ListFind: ReadOperation {
             let index = rank < 0 ? Int64(clamping: list.count) - 1 - compared : compared
             if $0.value == element { if skipped == 0 { found.append(index) } else { skipped -= 1 } }
             compared += 1
-            return (lengthMax == 0 || compared < lengthMax) && (count == 0 || found.count < max(count, 1))
+            return (comparisonsMax == 0 || compared < comparisonsMax) && (count == 0 || found.count < max(count, 1))
         }
         return .integers(found)
     }

@@ -18,37 +18,39 @@ enum ListEnd: Int64, Sendable {
     var word: CommandText { self == .left ? "LEFT" : "RIGHT" }
 }
 
-/// The positions of a list's elements. Pushed elements are `step` apart, so that `LINSERT` need not move other elements.
+/// The positions of a list's elements. Pushed elements are `spacing` apart, so that `LINSERT` need not move other elements.
 ///
 /// A list's `details` are the positions of its first and last element, and the number of elements that lie within the gaps.
 struct ListPositions {
     /// The position of a new list's first element, which lets the list grow in both directions.
-    private static let middle: UInt64 = 1 << 63
-    static let step: UInt64 = 1 << 16
+    private static let initialPosition: UInt64 = 1 << 63
+    static let spacing: UInt64 = 1 << 16
     static let all = ElementRange(under: [1])
 
     static func subkey(_ position: UInt64) -> Bytes { Bytes(tag: 1, ordered: position) }
-    static func position(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
+    static func position(at subkey: Bytes) -> UInt64 { subkey.bigEndianNumber(at: 1) }
     static func position(of element: Element) -> UInt64 { position(at: element.subkey) }
 
     var first: UInt64
     var last: UInt64
-    private var inGapsCount: UInt64
+    private var countWithinGaps: UInt64
 
     init(_ list: Collection) {
-        let details = list.details.count == 3 ? list.details : [Self.middle, Self.middle, 0]
+        let details = list.details.count == 3 ? list.details : [Self.initialPosition, Self.initialPosition, 0]
         first = details[0]
         last = details[1]
-        inGapsCount = details[2]
+        countWithinGaps = details[2]
     }
 
-    var details: [UInt64] { [first, last, inGapsCount] }
+    var details: [UInt64] { [first, last, countWithinGaps] }
 
-    mutating func inserted(_ position: UInt64) { if !position.isMultiple(of: Self.step) { inGapsCount += 1 } }
-    mutating func removed(_ position: UInt64) { if !position.isMultiple(of: Self.step) { inGapsCount -= min(1, inGapsCount) } }
+    mutating func recordInsertion(_ position: UInt64) { if !position.isMultiple(of: Self.spacing) { countWithinGaps += 1 } }
+    mutating func recordRemoval(_ position: UInt64) {
+        if !position.isMultiple(of: Self.spacing) { countWithinGaps -= min(1, countWithinGaps) }
+    }
 
     /// Whether the elements are evenly spaced, so that a position can be computed from an index.
-    func areEvenlySpaced(_ count: UInt64) -> Bool { inGapsCount == 0 && last &- first == (count &- 1) &* Self.step }
+    func areEvenlySpaced(_ count: UInt64) -> Bool { countWithinGaps == 0 && last &- first == (count &- 1) &* Self.spacing }
 
     /// Returns the range of all elements, starting at `end`. Popped elements may still be in the file, but lie outside this range, so a
     /// queue does not rescan them on each pop.
@@ -70,7 +72,9 @@ extension Collection {
 extension OpenCollection {
     mutating func push(_ value: Bytes, at end: ListEnd, in rows: inout some Rows) throws {
         var positions = ListPositions(header)
-        if header.count > 0 { if end == .right { positions.last &+= ListPositions.step } else { positions.first &-= ListPositions.step } }
+        if header.count > 0 {
+            if end == .right { positions.last &+= ListPositions.spacing } else { positions.first &-= ListPositions.spacing }
+        }
         try put(value, at: ListPositions.subkey(end == .right ? positions.last : positions.first), insteadOf: nil, in: &rows)
         header.count += 1
         header.details = positions.details
@@ -84,10 +88,10 @@ extension OpenCollection {
         for element in elements {
             try remove(element, from: &rows)
             let position = ListPositions.position(at: element.subkey)
-            positions.removed(position)
+            positions.recordRemoval(position)
             switch position {
-            case positions.first: positions.first &+= ListPositions.step
-            case positions.last: positions.last &-= ListPositions.step
+            case positions.first: positions.first &+= ListPositions.spacing
+            case positions.last: positions.last &-= ListPositions.spacing
             default: areEndsKnown = false
             }
         }
@@ -121,7 +125,7 @@ extension ReadableRows {
         guard index >= 0, index < count else { return nil }
         let positions = ListPositions(list)
         if positions.areEvenlySpaced(list.count) {
-            let subkey = ListPositions.subkey(positions.first &+ UInt64(index) &* ListPositions.step)
+            let subkey = ListPositions.subkey(positions.first &+ UInt64(index) &* ListPositions.spacing)
             if let found = try elementWithSubkey(subkey, of: list) { return found }
         }
         let end: ListEnd = index > count / 2 ? .right : .left

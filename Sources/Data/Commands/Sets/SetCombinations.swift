@@ -53,7 +53,7 @@ struct SetCombine: ReadOperation {
             return !answer.isTooLong
         }
         // Redis collects a union or a difference in a new set, which sorts integers.
-        guard context.isAtLeastLevel4, keys.count > 1, operation != .intersection, answer.count <= SmallCollection.integersMax,
+        guard context.isAtLeastLevel4, keys.count > 1, operation != .intersection, answer.count <= SmallCollection.intsetCountMax,
             case let members = Array(answer.values),
             let ascending = SmallCollection.ascendingIndexes(of: members, { $0?.asInteger })
         else { return answer.outcome }
@@ -91,12 +91,12 @@ struct SetCombineInto: WriteOperation {
         }
         var set = try OpenCollection(replacing: destination, .set, in: &rows)
         for subkey in subkeys { try set.addNewMember(at: subkey, in: &rows, context) }
-        try set.finish(in: &rows, expiry: .never, slot: context.slot)
+        try set.writeHeader(in: &rows, expiry: .never, slot: context.slot)
         return .integer(Int64(subkeys.count))
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
+        if progress.phase == 0 { return try applyIfWithinBudget(&progress, to: &rows, in: context) }
         let sets = try sources.map { try rows.collection(of: $0, .set) }
         var draft = OpenCollection(draft: progress, .set, for: destination, in: &rows)
         let isDone = try operation.scanSources(sets, isOrdered: context.isAtLeastLevel4, &progress, in: &rows) { member, index, rows in
@@ -105,7 +105,7 @@ struct SetCombineInto: WriteOperation {
         }
         progress.draft = draft.header
         guard isDone else { return nil }
-        try draft.finishDraft(in: &rows, slot: context.slot)
+        try draft.storeDraft(in: &rows, slot: context.slot)
         return .count(draft.header.count)
     }
 
@@ -125,7 +125,7 @@ extension SetOperation {
         let sets = try keys.map { try rows.collection(of: $0, .set) }
         var seen = Set<Bytes>()
         var isWanted = true
-        for (index, set) in scanned(of: sets) where isWanted {
+        for (index, set) in sourcesToScan(of: sets) where isWanted {
             try rows.forEachMember(of: set, isOrdered: isOrdered) { element in
                 let isNew = self != .union || sets.count == 1 || seen.insert(element.subkey).inserted
                 if isNew, try includes(element.subkey, of: sets, at: index, in: rows) { isWanted = body(element.subkey) }

@@ -47,7 +47,7 @@ struct SetAdd: WriteOperation {
         var set = try OpenCollection(key, .set, in: rows)
         let count = set.header.count
         for member in members { try set.addMember(member, in: &rows, context) }
-        try set.finish(in: &rows, slot: context.slot)
+        try set.writeHeader(in: &rows, slot: context.slot)
         return .integer(Int64(set.header.count - count))
     }
 
@@ -62,7 +62,7 @@ struct SetPop: WriteOperation {
     var seed: UInt64 = 0
     var count: Int64 = 1
     /// Whether the request had no count, so that the outcome is a single value.
-    var isSingle: Bool = false
+    var returnsSingleValue: Bool = false
 
     /// `SPOP key [count]`
     static let commands: [DataCommand] = .single(
@@ -72,8 +72,10 @@ struct SetPop: WriteOperation {
         guard $0.count <= 3 else { throw RequestError.syntax }
         let key = try $0.key(1)
         let count = try $0.optionalPopCount() ?? 1
-        let isSingle = $0.count == 2
-        return .write(SetPop(key: key, seed: $0.parser.random(), count: count, isSingle: isSingle), isSingle ? .value : .members)
+        let returnsSingleValue = $0.count == 2
+        return .write(
+            SetPop(key: key, seed: $0.parser.random(), count: count, returnsSingleValue: returnsSingleValue),
+            returnsSingleValue ? .value : .members)
     }
 
     var code: OperationCode { .collection(32) }
@@ -92,24 +94,24 @@ struct SetPop: WriteOperation {
         coder.key(&key, .readWrite)
         coder.number(&seed)
         coder.number(&count)
-        coder.flag(&isSingle)
+        coder.flag(&returnsSingleValue)
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        guard var set = try OpenCollection(existing: key, .set, in: rows) else { return isSingle ? .value(nil) : .values([]) }
+        guard var set = try OpenCollection(existing: key, .set, in: rows) else { return returnsSingleValue ? .value(nil) : .values([]) }
         guard let drawn = try draw(from: set.header, in: rows, context) else { return .failed(.answersTooLarge) }
         for member in drawn { try set.removeMember(member, from: &rows) }
-        try set.finish(in: &rows, slot: context.slot)
+        try set.writeHeader(in: &rows, slot: context.slot)
         let members = drawn.map { MemberSubkey.member($0.subkey) }
-        return isSingle ? .value(members.first) : .values(members)
+        return returnsSingleValue ? .value(members.first) : .values(members)
     }
 
     /// Chooses the members to pop. Returns nil if they would not fit in an answer.
     private func draw(from set: Collection, in rows: some ReadableRows, _ context: OperationContext) throws -> [Element]? {
-        guard hasSameEffectInSteps, !isSingle, context.rules >= .seventh else {
+        guard hasSameEffectInSteps, !returnsSingleValue, context.rules >= .seventh else {
             var draw = MemberSampler(set, seed: seed, withValues: true)
-            return isSingle
-                ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.distinct(Int(clamping: count), from: rows, in: context)
+            return returnsSingleValue
+                ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.drawDistinct(Int(clamping: count), from: rows, in: context)
         }
         var budget = context.budget
         var drawn: [Element] = []
@@ -126,7 +128,9 @@ struct SetPop: WriteOperation {
     /// Runs one step of a long pop. Phases 0 and 1 read the two `rangesOfLongPop`; the last phase removes the members.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let work = Work.lookUp + Work.write
-        guard !isSingle, let set = try rows.collection(of: key, .set), !progress.reserveShortPop(count, from: set, work: 3 * work) else {
+        guard !returnsSingleValue, let set = try rows.collection(of: key, .set),
+            !progress.tryChargingWholePop(count, from: set, work: 3 * work)
+        else {
             return try apply(to: &rows, in: context)
         }
         let ranges = rangesOfLongPop
@@ -138,7 +142,7 @@ struct SetPop: WriteOperation {
             progress.phase += 1
         }
         guard progress.isRemoving || progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
-        let members = Array(progress.strings[progress.count...].prefix(progress.affordable(work)))
+        let members = Array(progress.strings[progress.count...].prefix(progress.affordableCount(work)))
         _ = try RemoveMembers(key: key, kind: .set, members: members).apply(to: &rows, in: context)
         progress.count = progress.count + members.count
         progress.workLeft = progress.workLeft - members.count * work
@@ -147,7 +151,7 @@ struct SetPop: WriteOperation {
 
     func events(for key: Key) -> [KeyEvent] { [.set("spop")] }
 
-    var redisCommand: CommandText { "SPOP \(key: key) \("\(count)", if: !isSingle)" }
+    var redisCommand: CommandText { "SPOP \(key: key) \("\(count)", if: !returnsSingleValue)" }
 }
 
 /// Moves a member to another set. Returns 1 if the source has it.
@@ -175,7 +179,7 @@ struct SetMove: WriteOperation {
         guard let element = try rows.member(member, of: set.header) else { return .integer(0) }
         guard destination != source else { return .integer(1) }
         try set.removeMember(element, from: &rows)
-        try set.finish(in: &rows, slot: context.slot)
+        try set.writeHeader(in: &rows, slot: context.slot)
         _ = try SetAdd(key: destination, members: [member]).apply(to: &rows, in: context)
         return .integer(1)
     }
@@ -207,10 +211,10 @@ extension SetAdd: SlicedWrite {
         get { members }
         set { members = newValue }
     }
-    var itemWork: Int { Work.lookUp + Work.write }
+    var workPerItem: Int { Work.lookUp + Work.write }
     var onlyAdds: Bool { true }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }

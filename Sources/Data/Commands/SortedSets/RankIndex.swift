@@ -13,7 +13,7 @@ enum RankIndex {
     private static let bitsPerLevel = 6
     private static let levelMax = 8
     /// The work to add or remove a single member.
-    static let changeWork: Int = 3 * Work.lookUp + 4 * Work.write
+    static let workPerChange: Int = 3 * Work.lookUp + 4 * Work.write
 
     static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.sortKey, member) }
     private static func subkey(_ score: Score, _ member: Bytes) -> Bytes { Bytes(tag: entryTag, ordered: score.sortKey, member) }
@@ -26,7 +26,7 @@ enum RankIndex {
     static func score(inPlace subkey: UnsafeRawBufferPointer) -> Score {
         Score(sortKey: subkey.count < 9 ? 0 : UInt64(bigEndian: subkey.loadUnaligned(fromByteOffset: 1, as: UInt64.self)))
     }
-    static func score(_ entry: Bytes) -> Score { Score(sortKey: entry.orderedNumber()) }
+    static func score(_ entry: Bytes) -> Score { Score(sortKey: entry.bigEndianNumber()) }
 
     /// Returns the subkey range of the entries from `lower` to `upper`.
     static func subkeys(from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
@@ -41,7 +41,7 @@ enum RankIndex {
 
     private static func boundarySubkey(_ level: Int, _ entry: Bytes) -> Bytes { Bytes(tag: boundaryTag, UInt8(level), entry) }
 
-    private static func boundaries(_ level: Int, from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
+    private static func boundaryRange(_ level: Int, from lower: Bytes, to upper: Bytes?, isReversed: Bool = false) -> ElementRange {
         let end = upper.map { boundarySubkey(level, $0) } ?? [boundaryTag, UInt8(level) + 1]
         return ElementRange(from: boundarySubkey(level, lower), to: end, isReversed: isReversed)
     }
@@ -55,30 +55,30 @@ enum RankIndex {
         let isInsertion: Bool
 
         /// The amount that the change adds to a count, modulo 2^64.
-        fileprivate var difference: UInt64 { isInsertion ? 1 : .max }
+        fileprivate var countDelta: UInt64 { isInsertion ? 1 : .max }
         fileprivate var entry: Bytes { RankIndex.entry(score, member) }
 
         fileprivate func follows(boundary subkey: Bytes) -> Bool {
-            let order = subkey.orderedNumber(at: 2)
+            let order = subkey.bigEndianNumber(at: 2)
             return order == score.sortKey ? RankIndex.entry(atBoundary: subkey).precedes(entry) : order < score.sortKey
         }
     }
 
-    /// Applies a change; the caller then updates the header's count. If `rows` does not count work, boundary updates wait for `settle`.
+    /// Applies a change; the caller then updates the header's count. If `rows` does not count work, boundary updates wait for `applyDeferredChanges`.
     static func change(_ change: Change, in open: inout OpenCollection, _ rows: inout some Rows) throws {
-        guard !rows.countsWork else { return try applySingle(change, to: &open, &rows) }
+        guard !rows.isWorkCounted else { return try applyImmediately(change, to: &open, &rows) }
         if level(of: change.member) == 0 {
             try changeEntry(change, in: &open, &rows)
             // Without boundaries there is no count to correct.
             if height(open.header) == 0 { return }
         }
-        open.rankChanges.append(change)
+        open.deferredRankChanges.append(change)
     }
 
     /// Applies the collected changes in one batch. The result is the same as applying them one by one, since the elements depend only on
     /// the members, and on the highest level that the set ever had.
-    static func settle(_ open: inout OpenCollection, _ rows: inout some Rows) throws {
-        let changes = exchange(&open.rankChanges, with: [])
+    static func applyDeferredChanges(_ open: inout OpenCollection, _ rows: inout some Rows) throws {
+        let changes = exchange(&open.deferredRankChanges, with: [])
         // Sorting pairs of numbers is much faster than sorting the changes with their names.
         var order: [(score: UInt64, index: Int)] = changes.indices.map { (changes[$0].score.sortKey, $0) }
         // A new boundary counts the entries since the previous one, so in ascending order each entry is counted once. Changes to the same
@@ -93,28 +93,28 @@ enum RankIndex {
         for (_, index) in order {
             if level(of: changes[index].member) == 0 { plain.append(changes[index]) } else { ofBoundaries.append(changes[index]) }
         }
-        try correctCounts(plain, in: &open, &rows)
-        for change in ofBoundaries { open.header.count &-= change.difference }
+        try updateBoundaryCounts(plain, in: &open, &rows)
+        for change in ofBoundaries { open.header.count &-= change.countDelta }
         for change in ofBoundaries {
-            try applySingle(change, to: &open, &rows)
-            open.header.count &+= change.difference
+            try applyImmediately(change, to: &open, &rows)
+            open.header.count &+= change.countDelta
         }
     }
 
     /// Updates the boundaries' counts, reading and writing each boundary once. `changes` must be ascending, and none may be a boundary.
-    private static func correctCounts(_ changes: [Change], in open: inout OpenCollection, _ rows: inout some Rows) throws {
+    private static func updateBoundaryCounts(_ changes: [Change], in open: inout OpenCollection, _ rows: inout some Rows) throws {
         guard !changes.isEmpty else { return }
         let first = try firstEntry(of: open.header, rows)
         for level in stride(from: 1, through: height(open.header), by: 1) {
             var end = changes.count
             while end > 0, let before = try boundaryBefore(changes[end - 1].entry, level, first, open.header, rows) {
-                var difference: UInt64 = 0
+                var countDelta: UInt64 = 0
                 repeat {
                     end -= 1
-                    difference &+= changes[end].difference
+                    countDelta &+= changes[end].countDelta
                 } while end > 0 && changes[end - 1].follows(boundary: before.subkey)
-                guard difference != 0 else { continue }
-                let count = before.value.orderedNumber() &+ difference
+                guard countDelta != 0 else { continue }
+                let count = before.value.bigEndianNumber() &+ countDelta
                 try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
             }
         }
@@ -126,7 +126,7 @@ enum RankIndex {
     }
 
     /// Applies one change immediately. A `WorkLimit` counts its reads and writes, so every release must make the same ones.
-    private static func applySingle(_ change: Change, to open: inout OpenCollection, _ rows: inout some Rows) throws {
+    private static func applyImmediately(_ change: Change, to open: inout OpenCollection, _ rows: inout some Rows) throws {
         if change.isInsertion {
             try insert(change.score, change.member, into: &open, &rows)
         } else {
@@ -139,10 +139,10 @@ enum RankIndex {
         let entry = entry(score, member)
         let level = level(of: member)
         let height = height(open.header)
-        let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
-        open.lowestEntry = entry.precedes(first) ? entry : first
+        let first = try firstEntry(of: open.header, from: open.entryLowerBound, rows)
+        open.entryLowerBound = entry.precedes(first) ? entry : first
         // Only a new level needs the rank.
-        let isRanked = level > (rows.countsWork ? 0 : height)
+        let isRanked = level > (rows.isWorkCounted ? 0 : height)
         let rank = isRanked ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
         for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
             if boundaryLevel > height {
@@ -153,7 +153,7 @@ enum RankIndex {
                 continue
             }
             guard let before = try boundaryBefore(entry, boundaryLevel, first, open.header, rows) else { continue }
-            let count = before.value.orderedNumber()
+            let count = before.value.bigEndianNumber()
             if boundaryLevel <= level {
                 let start = Bytes(before.subkey.dropFirst(2))
                 let own = try self.count(from: start, to: entry, below: boundaryLevel, first, in: open.header, rows)
@@ -200,13 +200,13 @@ enum RankIndex {
     private static func remove(_ score: Score, _ member: Bytes, from open: inout OpenCollection, _ rows: inout some Rows) throws {
         let entry = entry(score, member)
         let level = level(of: member)
-        let first = try firstEntry(of: open.header, from: open.lowestEntry, rows)
-        open.lowestEntry = first
+        let first = try firstEntry(of: open.header, from: open.entryLowerBound, rows)
+        open.entryLowerBound = first
         for boundaryLevel in stride(from: 1, through: height(open.header), by: 1) {
             guard let before = try boundaryBefore(entry, boundaryLevel, first, open.header, rows) else { continue }
-            var count = before.value.orderedNumber() &- 1
+            var count = before.value.bigEndianNumber() &- 1
             if boundaryLevel <= level, let own = try rows.element(boundarySubkey(boundaryLevel, entry), of: open.header) {
-                count = count &+ own.orderedNumber()
+                count = count &+ own.bigEndianNumber()
                 try open.remove(Element(subkey: boundarySubkey(boundaryLevel, entry), value: own), from: &rows)
             }
             try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
@@ -221,9 +221,9 @@ enum RankIndex {
         let first = try firstEntry(of: open.header, rows)
         for level in stride(from: 1, through: height(open.header), by: 1) {
             guard let before = try boundaryBefore(lowest, level, first, open.header, rows) else { continue }
-            var count = before.value.orderedNumber() &- UInt64(entries.count)
-            for boundary in try rows.allElements(in: boundaries(level, from: lowest, to: highest + [0]), of: open.header) {
-                count &+= boundary.value.orderedNumber()
+            var count = before.value.bigEndianNumber() &- UInt64(entries.count)
+            for boundary in try rows.allElements(in: boundaryRange(level, from: lowest, to: highest + [0]), of: open.header) {
+                count &+= boundary.value.bigEndianNumber()
                 try open.remove(boundary, from: &rows)
             }
             try open.put(Bytes(ordered: count), at: before.subkey, insteadOf: before.value, in: &rows)
@@ -241,7 +241,7 @@ enum RankIndex {
     private static func boundaryBefore(
         _ entry: Bytes, _ level: Int, _ first: Bytes, _ collection: Collection, _ rows: some ReadableRows
     ) throws -> Element? {
-        let others = boundaries(level, from: first, to: entry, isReversed: true)
+        let others = boundaryRange(level, from: first, to: entry, isReversed: true)
         return try rows.indexElement(in: others, of: collection.id) ?? rows.elementWithSubkey(boundarySubkey(level, []), of: collection)
     }
 
@@ -261,7 +261,7 @@ enum RankIndex {
         if start.isEmpty {
             guard let beginning = try rows.elementWithSubkey(boundarySubkey(level, []), of: collection), try body(beginning) else { return }
         }
-        try rows.forEachElement(in: boundaries(level, from: start.isEmpty ? first : start, to: end), of: collection, body)
+        try rows.forEachElement(in: boundaryRange(level, from: start.isEmpty ? first : start, to: end), of: collection, body)
     }
 
     /// Counts the entries from `start` up to `end`. `start` must be a boundary of every level below `level`, or empty for the beginning.
@@ -273,7 +273,7 @@ enum RankIndex {
         for level in stride(from: level - 1, to: 0, by: -1) {
             var last: Element?
             try forEachBoundary(level, from: start, to: end, first, in: collection, rows) { boundary in
-                count += last?.value.orderedNumber() ?? 0
+                count += last?.value.bigEndianNumber() ?? 0
                 last = boundary
                 return true
             }
@@ -298,7 +298,7 @@ enum RankIndex {
             var last: Element?
             try forEachBoundary(level, from: start, to: nil, first, in: collection, rows) { boundary in
                 last = boundary
-                let count = boundary.value.orderedNumber()
+                let count = boundary.value.bigEndianNumber()
                 guard rest >= count else { return false }
                 rest -= count
                 return true

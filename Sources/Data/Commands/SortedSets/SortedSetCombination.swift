@@ -64,7 +64,7 @@ struct SortedSetCombination: Equatable, Sendable {
     func scores(in rows: some ReadableRows, _ context: OperationContext) throws -> [Bytes: Double] {
         let sources = try sources(in: rows, context)
         var scores: [Bytes: Double] = [:]
-        for (index, source) in operation.scanned(of: sources.collections) {
+        for (index, source) in operation.sourcesToScan(of: sources.collections) {
             try rows.forEachElement(in: MemberSubkey.all, of: source) { element in
                 let member = MemberSubkey.member(element.subkey)
                 scores[member] = try score(of: element, at: index, after: scores[member], sources, in: rows)
@@ -186,7 +186,7 @@ struct SortedSetStoreCombined: WriteOperation {
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
+        if progress.phase == 0 { return try applyIfWithinBudget(&progress, to: &rows, in: context) }
         let sources = try combination.sources(in: rows, context)
         return try SortedSetDraft.proceed(&progress, for: destination, on: &rows, slot: context.slot) { draft, progress, rows in
             try combination.operation.scanSources(sources.collections, &progress, in: &rows) { member, index, rows in

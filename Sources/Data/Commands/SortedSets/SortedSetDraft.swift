@@ -20,7 +20,7 @@ struct SortedSetDraft {
         progress.draft = draft.set.header
         if isPhaseDone { progress.phase += 1 }
         guard progress.phase > 3 else { return nil }
-        try draft.set.finishDraft(in: &rows, expiry: expiry, slot: slot)
+        try draft.set.storeDraft(in: &rows, expiry: expiry, slot: slot)
         return .count(draft.set.header.count)
     }
 

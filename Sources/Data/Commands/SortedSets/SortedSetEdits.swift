@@ -95,7 +95,7 @@ package struct SortedSetAdd: WriteOperation {
                 if options.contains(.increments) { score = Score(old.number + score.number) }
                 if score.number.isNaN {
                     // Earlier members keep their new scores.
-                    try set.finish(in: &rows, slot: context.slot)
+                    try set.writeHeader(in: &rows, slot: context.slot)
                     return .failed(.scoreNotANumber)
                 }
                 if options.contains(.onlyGreater), score.number <= old.number { continue }
@@ -105,7 +105,7 @@ package struct SortedSetAdd: WriteOperation {
             if old == nil { added += 1 } else if old?.number != score.number { changed += 1 } else { continue }
             try set.setScore(score, of: new.member, insteadOf: old, in: &rows)
         }
-        try set.finish(in: &rows, slot: context.slot)
+        try set.writeHeader(in: &rows, slot: context.slot)
         if options.contains(.increments) { return .value(result?.text) }
         return .integer(options.contains(.countsChanged) ? added + changed : added)
     }
@@ -128,17 +128,17 @@ struct SortedSetPop: PopOperation {
     static let commands: [DataCommand] = [
         popCommand("zpopmin", takesHighest: false, "Removes and returns the members with the lowest scores."),
         popCommand("zpopmax", takesHighest: true, "Removes and returns the members with the highest scores."),
-        blockingPop("bzpopmin", takesHighest: false, "Waits for a member, and removes and returns the one with the lowest score."),
-        blockingPop("bzpopmax", takesHighest: true, "Waits for a member, and removes and returns the one with the highest score."),
+        blockingPopCommand("bzpopmin", takesHighest: false, "Waits for a member, and removes and returns the one with the lowest score."),
+        blockingPopCommand("bzpopmax", takesHighest: true, "Waits for a member, and removes and returns the one with the highest score."),
         DataCommand(
             "zmpop", arity: -4, [.write, .movableKeys], keys: .counted(at: 1, .readWrite, .access, .delete), .sortedSet, since: "7.0.0",
             complexity: "O(M*log(N))", "Removes and returns members of the first sorted set that has any."
-        ) { try popFirst($0, at: 1).command },
+        ) { try parseMultiKeyPop($0, at: 1).command },
         DataCommand(
             "bzmpop", arity: -5, [.write, .movableKeys, .blocking], keys: .counted(at: 2, .readWrite, .access, .delete), .sortedSet,
             since: "7.0.0", complexity: "O(M*log(N))", "Waits for members, and removes and returns some."
         ) {
-            let (command, keys) = try popFirst($0, at: 2)
+            let (command, keys) = try parseMultiKeyPop($0, at: 2)
             return .blocking(command, Blocking(keys: keys, awaited: .elements(.sortedSet), timeoutMilliseconds: try $0.timeout(1)))
         },
     ]
@@ -157,7 +157,7 @@ struct SortedSetPop: PopOperation {
     }
 
     /// `BZPOPMIN key … timeout`
-    private static func blockingPop(_ name: String, takesHighest: Bool, _ summary: String) -> DataCommand {
+    private static func blockingPopCommand(_ name: String, takesHighest: Bool, _ summary: String) -> DataCommand {
         DataCommand(
             name, arity: -3, .fastRemoval + [.blocking], keys: .run(1, -2, [.readWrite, .access, .delete]), .sortedSet, since: "5.0.0",
             complexity: "O(log(N))", summary
@@ -174,7 +174,9 @@ struct SortedSetPop: PopOperation {
     }
 
     /// `numkeys key … <MIN | MAX> [COUNT count]`
-    private static func popFirst(_ request: CommandRequest, at index: Int) throws(RequestError) -> (command: ParsedCommand, keys: [Key]) {
+    private static func parseMultiKeyPop(_ request: CommandRequest, at index: Int) throws(RequestError) -> (
+        command: ParsedCommand, keys: [Key]
+    ) {
         let (keys, next) = try request.countedKeys(at: index)
         guard next < request.count, request.isWord(next, "MIN") || request.isWord(next, "MAX") else { throw .syntax }
         let pop = SortedSetPop(keys: keys, takesHighest: request.isWord(next, "MAX"), count: try request.popCount(at: next + 1))
@@ -200,8 +202,8 @@ struct SortedSetPop: PopOperation {
             guard let taken = try rows.scoredMembers(in: SortedSetRange(isReversed: takesHighest, count: count), of: set.header) else {
                 return .failed(.answersTooLarge)
             }
-            try set.removeScored(taken, from: &rows)
-            try set.finish(in: &rows, slot: context.slot)
+            try set.removeFromSortedSet(taken, from: &rows)
+            try set.writeHeader(in: &rows, slot: context.slot)
             return Popped(keyIndex: index, values: taken.values).outcome
         }
         return Popped.nothing
@@ -210,7 +212,7 @@ struct SortedSetPop: PopOperation {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         for (index, key) in keys.enumerated() where count > 1 {
             guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { continue }
-            if progress.reserveShortPop(count, from: set.header, work: RankIndex.changeWork) { break }
+            if progress.tryChargingWholePop(count, from: set.header, work: RankIndex.workPerChange) { break }
             if !progress.isRemoving {
                 let all = RankIndex.subkeys(from: [], to: nil, isReversed: takesHighest)
                 let isRead = try progress.readPopAnswer(all, of: set.header, in: rows, valueCount: 2 * Int(min(count, .max / 2))) {
@@ -219,10 +221,10 @@ struct SortedSetPop: PopOperation {
                 guard isRead else { return nil }
                 guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
             }
-            let limit = min(progress.strings.count / 2 - progress.count, progress.affordable(ScoredRangeRemoval.work))
+            let limit = min(progress.strings.count / 2 - progress.count, progress.affordableCount(ScoredRangeRemoval.work))
             try set.remove(
                 ScoredRangeRemoval(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
-            try set.finish(in: &rows, slot: context.slot)
+            try set.writeHeader(in: &rows, slot: context.slot)
             progress.count = progress.count + limit
             progress.workLeft = progress.workLeft - limit * ScoredRangeRemoval.work
             return progress.count < progress.strings.count / 2 ? nil : Popped(keyIndex: index, values: progress.strings).outcome
@@ -278,7 +280,7 @@ struct SortedSetRemoveRange: SteppedWrite {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(Int64(progress.count)) }
         var rest = range
-        var limit = progress.affordable(ScoredRangeRemoval.work)
+        var limit = progress.affordableCount(ScoredRangeRemoval.work)
         if let first = progress.numbers.first.map({ Int64(clamping: $0) }) {
             rest = SortedSetRange(bounds: .ranks(first, -1))
             limit = min(limit, Int(clamping: progress.numbers[1]) - progress.count)
@@ -294,7 +296,7 @@ struct SortedSetRemoveRange: SteppedWrite {
             return .count(total)
         }
         try set.remove(run, from: &rows)
-        try set.finish(in: &rows, slot: context.slot)
+        try set.writeHeader(in: &rows, slot: context.slot)
         progress.count = progress.count + run.members.count
         progress.workLeft = progress.workLeft - run.members.count * ScoredRangeRemoval.work
         return progress.count < total && !run.members.isEmpty ? nil : .integer(Int64(progress.count))
@@ -302,7 +304,7 @@ struct SortedSetRemoveRange: SteppedWrite {
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet(Self.name(range.order))] }
 
-    var redisCommand: CommandText { "\(Bytes(Self.name(range.order).uppercased().utf8)) \(key: key) \(range.boundWords)" }
+    var redisCommand: CommandText { "\(Bytes(Self.name(range.order).uppercased().utf8)) \(key: key) \(range.boundsText)" }
 }
 
 extension SortedSetAdd: SlicedWrite {
@@ -310,11 +312,11 @@ extension SortedSetAdd: SlicedWrite {
         get { members }
         set { members = newValue }
     }
-    var itemWork: Int { RankIndex.changeWork }
+    var workPerItem: Int { RankIndex.workPerChange }
     package var onlyAdds: Bool { !options.contains(.onlyExisting) }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         // An increment can fail, and the remaining members must then be skipped, so don't slice it.
-        try options.contains(.increments) ? apply(to: &rows, in: context) : proceedInSlices(&progress, on: &rows, in: context)
+        try options.contains(.increments) ? apply(to: &rows, in: context) : applyNextSlice(&progress, on: &rows, in: context)
     }
 }

@@ -78,7 +78,7 @@ struct SortedSetRange: Equatable, Sendable {
     }
 
     /// `start stop`
-    var boundWords: CommandText {
+    var boundsText: CommandText {
         func word(_ kind: BoundKind, _ value: Bytes, inclusive: String, unbounded: String) -> Bytes {
             let prefix = kind == .exclusive ? "(" : inclusive
             return kind == .unbounded ? Bytes(unbounded.utf8) : Bytes(prefix.utf8) + value
@@ -150,7 +150,7 @@ extension SortedSetRange.Bound<Bytes> {
 extension SortedSetRange {
     /// The largest set that Redis scans linearly. In such a set, `BYLEX` also works with unequal scores, if they ascend with the names.
     private static let linearScanMax: Int = 128
-    fileprivate static let skippedOneByOneMax: Int64 = 128
+    fileprivate static let linearSkipMax: Int64 = 128
 
     /// Returns the range's subkeys, ignoring offset and count, or nil if it is empty. A range of ranks ends after `limit` members.
     func subkeys(in set: Collection, _ rows: some ReadableRows) throws -> (range: ElementRange, limit: Int64)? {
@@ -195,10 +195,10 @@ extension ReadableRows {
     }
 
     /// Resolves a range to its subkeys, the number of elements to skip, and the number to take after those. Returns nil if it is empty.
-    func resolve(_ range: SortedSetRange, in set: Collection) throws -> (subkeys: ElementRange, skipped: Int64, count: Int64)? {
+    func resolve(_ range: SortedSetRange, in set: Collection) throws -> (subkeys: ElementRange, skipCount: Int64, count: Int64)? {
         guard range.offset >= 0, range.count != 0, var (subkeys, count) = try range.subkeys(in: set, self) else { return nil }
         if range.count > 0 { count = min(count, range.count) }
-        guard range.offset > SortedSetRange.skippedOneByOneMax, range.order != .rank else { return (subkeys, range.offset, count) }
+        guard range.offset > SortedSetRange.linearSkipMax, range.order != .rank else { return (subkeys, range.offset, count) }
         // The rank index finds the first member after the offset.
         let start = RankIndex.entry(at: subkeys.isReversed ? subkeys.upper : subkeys.lower)
         let rank = Int64(clamping: try RankIndex.rank(of: start, in: set, self))
@@ -224,16 +224,16 @@ extension ReadableRows {
     /// Calls `body` with the element of each member's entry, until it returns false.
     func forEachElement(in range: SortedSetRange, of set: Collection, _ body: (Element) throws -> Bool) throws {
         guard var run = try resolve(range, in: set).map(MemberRangeCursor.init) else { return }
-        try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in try run.pass { try body(element) } }
+        try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in try run.visitNext { try body(element) } }
     }
 
     /// Like `forEachElement`, but without copying the elements if the rows support that.
     func forEachElementInPlace(in range: SortedSetRange, of set: Collection, _ body: InPlaceElementVisitor) throws {
         guard var run = try resolve(range, in: set).map(MemberRangeCursor.init) else { return }
-        if range.order == .rank { try expectToRead(elementCount: UInt64(clamping: run.rest)) }
-        if try tryReadingInPlace(run.subkeys, of: set.id, { subkey, value in run.pass { body(subkey, value) } }) { return }
+        if range.order == .rank { try announceRead(elementCount: UInt64(clamping: run.remainingCount)) }
+        if try tryReadingInPlace(run.subkeys, of: set.id, { subkey, value in run.visitNext { body(subkey, value) } }) { return }
         try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in
-            run.pass { element.subkey.withUnsafeBytes { subkey in element.value.withUnsafeBytes { body(subkey, $0) } } }
+            run.visitNext { element.subkey.withUnsafeBytes { subkey in element.value.withUnsafeBytes { body(subkey, $0) } } }
         }
     }
 }
@@ -241,20 +241,20 @@ extension ReadableRows {
 /// Applies a range's offset and count while the elements of `subkeys` are visited.
 private struct MemberRangeCursor {
     let subkeys: ElementRange
-    private var skipped: Int64
-    private(set) var rest: Int64
+    private var skipCount: Int64
+    private(set) var remainingCount: Int64
 
-    init(_ run: (subkeys: ElementRange, skipped: Int64, count: Int64)) { (subkeys, skipped, rest) = run }
+    init(_ run: (subkeys: ElementRange, skipCount: Int64, count: Int64)) { (subkeys, skipCount, remainingCount) = run }
 
-    var expectedCount: Int { Int(min(rest, Int64(ElementPages.firstLimit)) + min(skipped, SortedSetRange.skippedOneByOneMax)) }
+    var expectedCount: Int { Int(min(remainingCount, Int64(ElementPages.firstPageSize)) + min(skipCount, SortedSetRange.linearSkipMax)) }
 
     /// Calls `body` if the next element belongs to the range. Returns whether to go on.
-    @inline(__always) mutating func pass(_ body: () throws -> Bool) rethrows -> Bool {
-        guard skipped == 0 else {
-            skipped -= 1
+    @inline(__always) mutating func visitNext(_ body: () throws -> Bool) rethrows -> Bool {
+        guard skipCount == 0 else {
+            skipCount -= 1
             return true
         }
-        rest -= 1
-        return try body() && rest > 0
+        remainingCount -= 1
+        return try body() && remainingCount > 0
     }
 }

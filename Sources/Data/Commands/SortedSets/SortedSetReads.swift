@@ -105,7 +105,7 @@ struct SortedSetReadRange: ReadOperation {
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let set = try rows.collection(of: key, .sortedSet) else { return .values([]) }
-        var values = StringList.Builder(expecting: 2 * ElementPages.firstLimit)
+        var values = StringList.Builder(expecting: 2 * ElementPages.firstPageSize)
         var byteCount = 0
         try rows.forEachElementInPlace(in: range, of: set) { subkey, scoreText in
             values.append(copying: RankIndex.member(inPlace: subkey))
@@ -149,13 +149,13 @@ struct SortedSetStoreRange: WriteOperation {
 
     /// Copies the next page of the range into a draft. `progress.count` is the number of source entries visited so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
+        if progress.phase == 0 { return try applyIfWithinBudget(&progress, to: &rows, in: context) }
         let set = try rows.collection(of: source, .sortedSet)
         return try SortedSetDraft.proceed(&progress, for: destination, on: &rows, slot: context.slot) { draft, progress, rows in
             guard let set, let run = try rows.resolve(range, in: set) else { return true }
-            let limit = Int(min(run.count, .max - run.skipped) + run.skipped) - progress.count
+            let limit = Int(min(run.count, .max - run.skipCount) + run.skipCount) - progress.count
             let (page, isLast) = try progress.page(of: run.subkeys, set, in: rows, work: Work.write, limit: limit)
-            for entry in page.dropFirst(max(Int(run.skipped) - progress.count, 0)) {
+            for entry in page.dropFirst(max(Int(run.skipCount) - progress.count, 0)) {
                 let member = MemberSubkey.of(RankIndex.member(at: entry.subkey))
                 try draft.put(RankIndex.score(at: entry.subkey), at: member, insteadOf: nil, in: &rows)
             }
@@ -169,7 +169,7 @@ struct SortedSetStoreRange: WriteOperation {
     var redisCommand: CommandText {
         let limit: CommandText = range.offset == 0 && range.count == -1 ? "" : "LIMIT \(range.offset) \(range.count)"
         let order: CommandText = range.order == .rank ? "" : "\(range.order == .score ? "BYSCORE" : "BYLEX") \(limit)"
-        return "ZRANGESTORE \(key: destination) \(key: source) \(range.boundWords) \(order) \("REV", if: range.isReversed)"
+        return "ZRANGESTORE \(key: destination) \(key: source) \(range.boundsText) \(order) \("REV", if: range.isReversed)"
     }
 }
 

@@ -42,7 +42,7 @@ extension OpenCollection {
         try put(score.bytes, at: MemberSubkey.of(member), insteadOf: old?.bytes, in: &rows)
     }
 
-    mutating func removeScored(_ element: Element, from rows: inout some Rows) throws {
+    mutating func removeFromSortedSet(_ element: Element, from rows: inout some Rows) throws {
         let member = MemberSubkey.member(element.subkey)
         try RankIndex.change(RankIndex.Change(score: Score(bytes: element.value), member: member, isInsertion: false), in: &self, &rows)
         try removeMember(element, from: &rows)
@@ -57,8 +57,8 @@ extension OpenCollection {
         header.count -= UInt64(run.members.count)
     }
 
-    mutating func removeScored(_ members: [ScoredMember], from rows: inout some Rows) throws {
-        for old in members { if let element = try rows.member(old.member, of: header) { try removeScored(element, from: &rows) } }
+    mutating func removeFromSortedSet(_ members: [ScoredMember], from rows: inout some Rows) throws {
+        for old in members { if let element = try rows.member(old.member, of: header) { try removeFromSortedSet(element, from: &rows) } }
     }
 }
 
@@ -67,7 +67,7 @@ extension Rows {
     mutating func storeSortedSet(_ members: [ScoredMember], at key: Key, slot: UInt64) throws -> Outcome {
         var set = try OpenCollection(replacing: key, .sortedSet, in: &self)
         for new in members { try set.setScore(new.score, of: new.member, insteadOf: nil, in: &self) }
-        try set.finish(in: &self, expiry: .never, slot: slot)
+        try set.writeHeader(in: &self, expiry: .never, slot: slot)
         return .integer(Int64(members.count))
     }
 }

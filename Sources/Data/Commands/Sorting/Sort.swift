@@ -5,7 +5,7 @@ import DecreeRows
 struct Sort: ReadOperation {
     var key: Key = []
     var isDescending: Bool = false
-    var isByText: Bool = false
+    var isAlphabetic: Bool = false
     var offset: Int64 = 0
     /// The count of `LIMIT`. Negative means all elements.
     var count: Int64 = -1
@@ -39,7 +39,7 @@ struct Sort: ReadOperation {
             switch word {
             case "ASC": sort.isDescending = false
             case "DESC": sort.isDescending = true
-            case "ALPHA": sort.isByText = true
+            case "ALPHA": sort.isAlphabetic = true
             case "LIMIT" where options.remainingCount >= 2: (sort.offset, sort.count) = (try options.integer(), try options.integer())
             case "BY": sort.weightPattern = try options.bytes()
             case "GET": sort.resultPatterns.append(try options.bytes())
@@ -67,7 +67,7 @@ struct Sort: ReadOperation {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
         coder.flag(&isDescending)
-        coder.flag(&isByText)
+        coder.flag(&isAlphabetic)
         coder.number(&offset)
         coder.number(&count)
         coder.flag(&isUnsorted)
@@ -104,7 +104,7 @@ struct Sort: ReadOperation {
         // Release 0.2.0 does not reverse a list that is not sorted.
         if collection?.kind == .list, isUnsorted, isDescending, !context.isBelowLevel3 { elements.reverse() }
         var answer = BoundedAnswer()
-        for element in elements[kept(of: elements.count)] {
+        for element in elements[indexesWithinLimit(of: elements.count)] {
             let fits: Bool = try forEachResult(of: element, in: rows, context) { result in
                 answer.append(result)
                 return resultPatterns.isEmpty || !isBounded || !answer.isTooLong
@@ -118,15 +118,15 @@ struct Sort: ReadOperation {
 
     /// Returns the element with its weight, or nil if the weight must be a number and is not.
     func entry(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> SortEntry? {
-        if isUnsorted || isByText && weightPattern.isEmpty { return SortEntry(element: element) }
+        if isUnsorted || isAlphabetic && weightPattern.isEmpty { return SortEntry(element: element) }
         let weight = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
-        guard !isByText, let weight else { return SortEntry(element: element, text: weight ?? []) }
+        guard !isAlphabetic, let weight else { return SortEntry(element: element, text: weight ?? []) }
         if weight.isEmpty, context.isAtLeastLevel4 { return SortEntry(element: element) }
         return Double(String(decoding: weight, as: UTF8.self)).flatMap { $0.isNaN ? nil : SortEntry(element: element, number: $0) }
     }
 
     /// Returns the indexes that `LIMIT` selects.
-    func kept(of elementCount: Int) -> Range<Int> {
+    func indexesWithinLimit(of elementCount: Int) -> Range<Int> {
         (0..<elementCount).dropFirst(max(Int(clamping: offset), 0)).prefix(count < 0 ? .max : Int(clamping: count))
     }
 
@@ -142,7 +142,7 @@ struct Sort: ReadOperation {
         case .hash, .stream: throw WrongKind()
         case .list: return try rows.allElements(in: ListPositions.all, of: collection).map(\.value)
         case .set:
-            let ordered = try reorders(.set) ? nil : rows.smallMembers(of: collection, in: context)
+            let ordered = try reorders(.set) ? nil : rows.membersIfSmall(of: collection, in: context)
             return try (ordered ?? rows.allElements(in: MemberSubkey.all, of: collection)).map { MemberSubkey.member($0.subkey) }
         case .sortedSet:
             let range = SortedSetRange(isReversed: isUnsorted && isDescending)
@@ -189,14 +189,14 @@ struct SortInto: WriteOperation {
         case .success(let result):
             var list = try OpenCollection(replacing: destination, .list, in: &rows)
             for value in result.values { try list.push(value ?? [], at: .right, in: &rows) }
-            try list.finish(in: &rows, expiry: .never, slot: context.slot)
+            try list.writeHeader(in: &rows, expiry: .never, slot: context.slot)
             return .integer(Int64(result.values.count))
         }
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard progress.phase > 0, let source: Collection = try rows.collection(of: sort.key) else {
-            return try applyIfShort(&progress, to: &rows, in: context)
+            return try applyIfWithinBudget(&progress, to: &rows, in: context)
         }
         return try SortSteps(sort: sort, source: source, destination: destination, context: context).proceed(&progress, on: &rows)
     }
@@ -207,7 +207,7 @@ struct SortInto: WriteOperation {
         let weights: CommandText = sort.weightPattern.isEmpty ? "" : "BY \(sort.weightPattern)"
         let limit: CommandText = sort.offset == 0 && sort.count == -1 ? "" : "LIMIT \(sort.offset) \(sort.count)"
         let results = sort.resultPatterns.flatMap { [Bytes("GET".utf8), $0] }
-        let order: CommandText = "\("DESC", if: sort.isDescending) \("ALPHA", if: sort.isByText)"
+        let order: CommandText = "\("DESC", if: sort.isDescending) \("ALPHA", if: sort.isAlphabetic)"
         return "SORT \(key: sort.key) \(weights) \(limit) \(results) \(order) STORE \(key: destination)"
     }
 }

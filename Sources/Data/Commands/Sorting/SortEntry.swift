@@ -12,14 +12,14 @@ struct SortEntry {
     }
 
     /// An encoding that sorts like `precedes`, whatever bytes are appended to it.
-    var orderedBytes: Bytes {
+    var sortKey: Bytes {
         // Adding 0 turns -0 into 0.
         let bits = (number + 0).bitPattern
-        return Self.terminated(text) + Bytes(ordered: number < 0 ? ~bits : bits | 1 << 63) + Self.terminated(element)
+        return Self.escapedAndTerminated(text) + Bytes(ordered: number < 0 ? ~bits : bits | 1 << 63) + Self.escapedAndTerminated(element)
     }
 
     /// Escapes each 0 as 0, 1, and appends 0, 0 as a terminator.
-    private static func terminated(_ bytes: Bytes) -> Bytes {
+    private static func escapedAndTerminated(_ bytes: Bytes) -> Bytes {
         (bytes.contains(0) ? bytes.flatMap { $0 == 0 ? [0, 1] : [$0] } : bytes) + [0, 0]
     }
 }

@@ -10,14 +10,14 @@ struct SortSteps {
     let destination: Key
     let context: OperationContext
 
-    private static let tag: UInt8 = 2
+    private static let sortEntryTag: UInt8 = 2
 
     /// The longest weight plus element that is sorted in steps; a longer one makes the sort run in a single step. Many elements may share
     /// one long weight, and its copies could fill the disk.
     private static let entryBytesMax: Int = 1024
 
     /// The result of processing one element.
-    private enum Effect {
+    private enum ElementResult {
         case wrote(byteCount: Int)
         case failed(CommandFailure)
         case entryTooLong
@@ -33,17 +33,17 @@ struct SortSteps {
         let (page, isLast): ([Element], Bool) = try nextPage(&progress, of: list.header, rows)
         var byteCount = 0
         for element in page {
-            let result: Effect =
-                try isFirstPhase ? add(element, to: &list, progress, &rows) : push(element, to: &list, &progress, &rows)
+            let result: ElementResult =
+                try isFirstPhase ? addSortEntry(element, to: &list, progress, &rows) : push(element, to: &list, &progress, &rows)
             switch result {
             case .wrote(let written):
                 byteCount = byteCount + written
                 progress.count = progress.count + 1
             case .failed(let failure):
-                drop(list, from: &rows)
+                discardDraft(list, from: &rows)
                 return .failed(failure)
             case .entryTooLong:
-                drop(list, from: &rows)
+                discardDraft(list, from: &rows)
                 return try SortInto(destination: destination, sort: sort).apply(to: &rows, in: context)
             }
             // Bound the bytes per step: values looked up by pattern may be much longer than the elements.
@@ -60,11 +60,11 @@ struct SortSteps {
             progress.count = 0
         }
         guard progress.phase > 2 else { return nil }
-        try list.finishDraft(in: &rows, slot: context.slot)
+        try list.storeDraft(in: &rows, slot: context.slot)
         return .count(list.header.count)
     }
 
-    private func drop(_ list: OpenCollection, from rows: inout some Rows) {
+    private func discardDraft(_ list: OpenCollection, from rows: inout some Rows) {
         var draft = list.header
         // Count the temporary sort entries too, since the count decides whether the elements are deleted immediately.
         draft.count += source.count
@@ -76,14 +76,14 @@ struct SortSteps {
             let range = source.kind == .list ? ListPositions.all : MemberSubkey.all
             return try progress.page(of: range, source, in: rows, work: Work.write + (sort.weightPattern.isEmpty ? 0 : 2 * Work.lookUp))
         }
-        var range = ElementRange(under: [Self.tag])
+        var range = ElementRange(under: [Self.sortEntryTag])
         range.isReversed = (isSorted || source.kind == .list) && sort.isDescending
         return try progress.page(
             of: range, list, in: rows, work: 2 * Work.write + sort.resultPatterns.count * (2 * Work.lookUp + Work.write))
     }
 
-    private func add(_ found: Element, to list: inout OpenCollection, _ progress: WriteProgress, _ rows: inout some Rows) throws
-        -> Effect
+    private func addSortEntry(_ found: Element, to list: inout OpenCollection, _ progress: WriteProgress, _ rows: inout some Rows) throws
+        -> ElementResult
     {
         let element = source.kind == .list ? found.value : MemberSubkey.member(found.subkey)
         // A sorted set is read in member hash order, so it must be sorted by score even to keep its own order.
@@ -92,16 +92,16 @@ struct SortSteps {
             ? SortEntry(element: element, number: Score(bytes: found.value).number) : try sort.entry(of: element, in: rows, context)
         guard let entry else { return .failed(.scoresNotNumbers) }
         guard !isSorted || entry.text.count + element.count <= Self.entryBytesMax else { return .entryTooLong }
-        let subkey = [Self.tag] + (isSorted ? entry.orderedBytes : []) + Bytes(ordered: UInt64(progress.count))
+        let subkey = [Self.sortEntryTag] + (isSorted ? entry.sortKey : []) + Bytes(ordered: UInt64(progress.count))
         try list.put(element, at: subkey, insteadOf: nil, in: &rows)
         return .wrote(byteCount: subkey.count + element.count)
     }
 
     private func push(_ sorted: Element, to list: inout OpenCollection, _ progress: inout WriteProgress, _ rows: inout some Rows) throws
-        -> Effect
+        -> ElementResult
     {
         try list.remove(sorted, from: &rows)
-        guard sort.kept(of: Int(clamping: source.count)).contains(progress.count) else { return .wrote(byteCount: 0) }
+        guard sort.indexesWithinLimit(of: Int(clamping: source.count)).contains(progress.count) else { return .wrote(byteCount: 0) }
         let before = Int(clamping: progress.numbers.first ?? 0)
         var results: [Bytes] = []
         var byteCount = before

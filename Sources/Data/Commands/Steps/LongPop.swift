@@ -2,16 +2,16 @@ import DecreeRows
 
 /// Helpers for a pop of many elements. It reads all of them before it removes any, so it changes nothing if its answer is too large.
 ///
-/// `strings` holds the answer's values. `count` is their size while reading, and the number of removed elements in phase `removing`.
+/// `strings` holds the answer's values. `count` is their size while reading, and the number of removed elements in phase `removalPhase`.
 extension WriteProgress {
-    private static let removing: Int = 9
+    private static let removalPhase: Int = 9
 
-    var isRemoving: Bool { phase == Self.removing }
+    var isRemoving: Bool { phase == Self.removalPhase }
 
     /// Returns whether the whole pop fits in this step, and if so, charges its work.
-    mutating func reserveShortPop(_ wanted: Int64, from collection: Collection, work: Int) -> Bool {
+    mutating func tryChargingWholePop(_ wanted: Int64, from collection: Collection, work: Int) -> Bool {
         let count = Int(clamping: min(wanted, Int64(clamping: collection.count)))
-        guard strings.isEmpty, count <= affordable(work) else { return false }
+        guard strings.isEmpty, count <= affordableCount(work) else { return false }
         workLeft -= max(count, 0) * work
         return true
     }
@@ -40,7 +40,7 @@ extension WriteProgress {
     mutating func beginRemoving(in context: OperationContext) -> Bool {
         // Convert `count` to the outcome's size, which is 8 bytes less per value, plus 48 bytes.
         guard count <= Outcome.bytesMax, count - 8 * strings.count + 48 <= context.answerBytesMax else { return false }
-        phase = Self.removing
+        phase = Self.removalPhase
         count = 0
         return true
     }

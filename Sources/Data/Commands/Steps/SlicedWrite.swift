@@ -4,17 +4,17 @@ import DecreeRows
 protocol SlicedWrite: WriteOperation {
     associatedtype Item
     var items: [Item] { get set }
-    var itemWork: Int { get }
+    var workPerItem: Int { get }
     /// The number of adjacent items that must stay in the same slice.
-    var groupCount: Int { get }
+    var itemsPerGroup: Int { get }
     /// Combines the slices' outcomes. By default, numbers are summed and lists are concatenated.
-    func joined(_ outcomes: [Outcome]) -> Outcome
+    func combinedOutcome(_ outcomes: [Outcome]) -> Outcome
 }
 
 extension SlicedWrite {
-    var groupCount: Int { 1 }
+    var itemsPerGroup: Int { 1 }
 
-    func joined(_ outcomes: [Outcome]) -> Outcome {
+    func combinedOutcome(_ outcomes: [Outcome]) -> Outcome {
         switch outcomes[0] {
         case .integer: .integer(outcomes.reduce(0) { if case .integer(let number) = $1 { $0 + number } else { $0 } })
         case .integers: .integers(outcomes.flatMap { if case .integers(let numbers) = $0 { numbers } else { [Int64?]() } })
@@ -25,19 +25,19 @@ extension SlicedWrite {
     }
 
     /// Applies the next slice. `progress.count` is the number of items done, and `progress.outcomes` holds the slices' outcomes.
-    func proceedInSlices(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+    func applyNextSlice(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard let slice: Self = nextSlice(&progress) else { return try apply(to: &rows, in: context) }
         progress.outcomes.append(try slice.apply(to: &rows, in: context))
-        return progress.count < items.count ? nil : joined(progress.outcomes)
+        return progress.count < items.count ? nil : combinedOutcome(progress.outcomes)
     }
 
     /// The variant for an all-or-nothing write. Phase 0 passes each slice to `check`, which may end the write with an outcome. Phase 1
     /// applies the slices of `unconditional`.
-    func proceedInSlices<Base: Rows>(
+    func applyNextSlice<Base: Rows>(
         _ progress: inout WriteProgress, on rows: inout Base, in context: OperationContext, of unconditional: Self,
         after check: (Self, inout WriteProgress, inout Base) throws -> Outcome?
     ) throws -> Outcome? {
-        guard progress.phase == 0 else { return try unconditional.proceedInSlices(&progress, on: &rows, in: context) }
+        guard progress.phase == 0 else { return try unconditional.applyNextSlice(&progress, on: &rows, in: context) }
         guard let slice: Self = nextSlice(&progress) else { return try apply(to: &rows, in: context) }
         if progress.count == items.count {
             progress.phase = 1
@@ -50,8 +50,8 @@ extension SlicedWrite {
     private func nextSlice(_ progress: inout WriteProgress) -> Self? {
         let start = progress.count
         let itemCount = items.count
-        let count = min(itemCount - start, progress.affordable(itemWork * groupCount) * groupCount)
-        progress.workLeft -= count * itemWork
+        let count = min(itemCount - start, progress.affordableCount(workPerItem * itemsPerGroup) * itemsPerGroup)
+        progress.workLeft -= count * workPerItem
         guard count < itemCount else { return nil }
         var slice = self
         slice.items = Array(items[start..<start + count])
@@ -62,7 +62,7 @@ extension SlicedWrite {
 
 extension WriteProgress {
     /// Adds the size of `part`, one slice of a list, to the total in `numbers`. Returns whether the list still fits in an answer.
-    mutating func answerFits(with part: Outcome, in context: OperationContext) -> Bool {
+    mutating func addToAnswerSize(with part: Outcome, in context: OperationContext) -> Bool {
         let empty = Outcome.items([]).byteCount
         numbers = [(numbers.first ?? UInt64(empty)) + UInt64(part.byteCount - empty)]
         return numbers[0] <= context.answerBytesMax

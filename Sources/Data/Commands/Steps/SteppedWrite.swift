@@ -12,7 +12,7 @@ extension SteppedWrite {
 
 extension WriteOperation {
     /// Tries to apply a write of unknown cost. If it exceeds the step's work, this changes no rows, starts phase 1, and returns nil.
-    func applyIfShort(_ progress: inout WriteProgress, to rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
+    func applyIfWithinBudget(_ progress: inout WriteProgress, to rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let limit = WorkLimit(progress.workLeft)
         defer { progress.workLeft = limit.workLeft }
         guard let (outcome, changes) = try tryApplying(over: rows, limit: limit, in: context) else {

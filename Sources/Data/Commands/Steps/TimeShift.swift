@@ -14,7 +14,7 @@ package struct TimeShift {
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         let now = rows.time
         // Expired rows must be shifted too, or they would reappear afterwards.
-        rows.forgetTime()
+        rows.clearTime()
         defer { rows.advance(to: now) }
         while case let page = try rows.keys(after: UInt64(progress.count), limit: Self.pageSize), !page.isEmpty {
             for row in page {
@@ -26,13 +26,13 @@ package struct TimeShift {
     }
 
     /// Returns the shifted time, at least 1. A time of 0 means "never", and stays 0.
-    private func earlier(_ time: UInt64) -> UInt64 { time == 0 ? 0 : max(time.reduced(by: milliseconds), 1) }
+    private func shiftedBack(_ time: UInt64) -> UInt64 { time == 0 ? 0 : max(time.reduced(by: milliseconds), 1) }
 
     /// Shifts one key's times. Returns false if the key needs another step. The key's own expiry is shifted in the last step.
     private func shift(_ key: Key, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         progress.workLeft -= Work.lookUp
         guard let state = try rows.state(of: key) else { return true }
-        let expiry: Expiry = state.expiresAt.map { .at(earlier($0)) } ?? .never
+        let expiry: Expiry = state.expiresAt.map { .at(shiftedBack($0)) } ?? .never
         guard let kind = state.kind, var open = try OpenCollection(existing: key, kind, in: rows) else {
             guard expiry != .never, let value = try rows.value(of: key) else { return true }
             progress.workLeft -= Work.write + Work.ofBytes(value.count)
@@ -42,16 +42,17 @@ package struct TimeShift {
         var isDone = true
         if kind == .hash, !open.header.details.isEmpty { isDone = try shiftFields(of: &open, &progress, on: &rows) }
         if kind == .stream { isDone = try shiftGroups(of: &open, &progress, on: &rows) }
-        if isDone, expiry != .never { open.touch() }
+        if isDone, expiry != .never { open.markChanged() }
         progress.workLeft -= Work.write
-        try open.finish(in: &rows, expiry: isDone ? expiry : .unchanged, slot: state.modifiedSlot)
+        try open.writeHeader(in: &rows, expiry: isDone ? expiry : .unchanged, slot: state.modifiedSlot)
         return isDone
     }
 
     private func shiftFields(of hash: inout OpenCollection, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         let (times, isLast) = try progress.page(of: FieldExpiry.times, hash.header, in: rows, work: OpenCollection.fieldExpiryWork)
         for time in times {
-            try hash.setExpiry(earlier(time.value.orderedNumber()), ofFieldAt: FieldExpiry.field(atTime: time.subkey), in: &rows)
+            try hash.setExpiry(
+                shiftedBack(time.value.bigEndianNumber()), ofFieldAt: FieldExpiry.field(atTimeSubkey: time.subkey), in: &rows)
         }
         return isLast
     }
@@ -65,10 +66,12 @@ package struct TimeShift {
     private func shifted(_ element: Element) -> Bytes {
         if StreamSubkey.isConsumer(element.subkey) {
             let old = StreamConsumer(bytes: element.value)
-            return StreamConsumer(seenAt: earlier(old.seenAt), activeAt: earlier(old.activeAt), pendingCount: old.pendingCount).bytes
+            return StreamConsumer(
+                lastSeenAt: shiftedBack(old.lastSeenAt), lastActiveAt: shiftedBack(old.lastActiveAt), pendingCount: old.pendingCount
+            ).bytes
         }
         var delivery = StreamDelivery(bytes: element.value)
-        delivery.time = earlier(delivery.time)
+        delivery.time = shiftedBack(delivery.time)
         return delivery.bytes
     }
 }

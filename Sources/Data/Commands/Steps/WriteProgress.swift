@@ -18,7 +18,7 @@ package struct WriteProgress: Hashable, Sendable {
     package init(workLeft: Int) { self.workLeft = workLeft }
 
     /// Returns how many items costing `work` each fit in this step. It is at least 1, so that every step makes progress.
-    func affordable(_ work: Int) -> Int { max(1, workLeft / work) }
+    func affordableCount(_ work: Int) -> Int { max(1, workLeft / work) }
 
     /// Calls `body` for each element of the range after the cursor, until it returns false. `work` is the cost of one call. Returns false
     /// if the step's work ran out first; otherwise it resets the cursor for another range.

@@ -13,7 +13,7 @@ struct GroupClaim: WriteOperation {
     var key: Key = []
     var group: Bytes = []
     var consumer: Bytes = []
-    var idleMin: Int64 = 0
+    var idleMillisecondsMin: Int64 = 0
     /// `JUSTID`: returns no fields, and does not increment the delivery count.
     var returnsOnlyIDs: Bool = false
     /// `FORCE`: also claims entries that are not pending.
@@ -29,7 +29,7 @@ struct GroupClaim: WriteOperation {
         "Transfers pending entries to a consumer."
     ) {
         let claim = try parse($0)
-        return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))
+        return .write(claim, .nested.withNoGroupError(group: claim.group, orKeys: [claim.key]))
     }
 
     /// `XCLAIM key group consumer milliseconds id …`
@@ -40,7 +40,7 @@ struct GroupClaim: WriteOperation {
             guard let id = try? request.streamID(index) else { break }
             claim.ids.append(id)
         }
-        guard !claim.ids.isEmpty else { throw StreamID.invalid }
+        guard !claim.ids.isEmpty else { throw StreamID.invalidIDError }
         var options = request.options(from: 5 + claim.ids.count)
         while let word = options.word() {
             switch word {
@@ -54,7 +54,7 @@ struct GroupClaim: WriteOperation {
             default: throw RequestError("ERR Unrecognized XCLAIM option '\(request.arguments.prefix(word.index))'")
             }
         }
-        claim.idleMin = try request.integer(4, from: .min, else: "ERR Invalid min-idle-time argument for XCLAIM")
+        claim.idleMillisecondsMin = try request.integer(4, from: .min, else: "ERR Invalid min-idle-time argument for XCLAIM")
         (claim.key, claim.group, claim.consumer) = (try request.key(1), try request.value(2), try request.value(3))
         return claim
     }
@@ -68,7 +68,7 @@ struct GroupClaim: WriteOperation {
         coder.key(&key, .readWrite)
         coder.string(&group)
         coder.string(&consumer)
-        coder.number(&idleMin)
+        coder.number(&idleMillisecondsMin)
         coder.flag(&returnsOnlyIDs)
         coder.flag(&isForced)
         coder.flag(&hasCount)
@@ -89,8 +89,8 @@ struct GroupClaim: WriteOperation {
             if !returnsOnlyIDs { try budget.spend(entry.value.count) }
             if let item = reads.value(of: id, byteCount: \.byteCount, read: { answer(for: entry) }) { claimed.append(item) }
         }
-        if context.isAtLeastLevel4 { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
-        try open.stream.finish(in: &rows, slot: context.slot)
+        if context.isAtLeastLevel4 { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.lastSeenAt = now } }
+        try open.stream.writeHeader(in: &rows, slot: context.slot)
         return .items(claimed)
     }
 
@@ -112,7 +112,7 @@ struct GroupClaim: WriteOperation {
             return .removed
         }
         if let old {
-            guard now.reduced(by: old.time) >= idleMin else { return .skipped }
+            guard now.reduced(by: old.time) >= idleMillisecondsMin else { return .skipped }
             try open.removePending(id, from: &rows)
         } else {
             guard isForced else { return .skipped }
@@ -125,7 +125,7 @@ struct GroupClaim: WriteOperation {
         try open.addPending(id, StreamDelivery(time: deliveryTime(at: now), count: count, consumer: consumer), in: &rows)
         try open.changeConsumer(consumer, in: &rows) {
             $0.pendingCount += 1
-            if old != nil || context.isAtLeastLevel4 { ($0.seenAt, $0.activeAt) = (now, now) }
+            if old != nil || context.isAtLeastLevel4 { ($0.lastSeenAt, $0.lastActiveAt) = (now, now) }
         }
         return .claimed(entry)
     }
@@ -145,7 +145,7 @@ struct GroupClaim: WriteOperation {
     var redisCommand: CommandText {
         let delivery: CommandText = timeForm == .now ? "" : "\(timeForm == .instant ? "TIME" : "IDLE") \(time)"
         let options: CommandText = "\(option: "RETRYCOUNT", deliveryCount) \("FORCE", if: isForced) \("JUSTID", if: returnsOnlyIDs)"
-        return "XCLAIM \(key: key) \(group) \(consumer) \(idleMin) \(ids.map(\.text)) \(delivery) \(options)"
+        return "XCLAIM \(key: key) \(group) \(consumer) \(idleMillisecondsMin) \(ids.map(\.text)) \(delivery) \(options)"
     }
 }
 
@@ -154,13 +154,13 @@ extension GroupClaim: SlicedWrite {
         get { ids }
         set { ids = newValue }
     }
-    var itemWork: Int { 2 * OpenGroup.pendingWork }
+    var workPerItem: Int { 2 * OpenGroup.workPerPendingEntry }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
+        try applyNextSlice(&progress, on: &rows, in: context, of: self) { slice, progress, rows in
             guard let stream: Collection = try OpenGroup(group, at: key, in: rows)?.stream.header else { return .failed(.noGroup) }
             let fits: Bool = try slice.ids.allSatisfy { id in
-                try rows.entry(id, of: stream).map { progress.answerFits(with: .items([answer(for: $0)]), in: context) } ?? true
+                try rows.entry(id, of: stream).map { progress.addToAnswerSize(with: .items([answer(for: $0)]), in: context) } ?? true
             }
             // The answer may still fit if only some entries are claimed. The only way to find out is to apply the whole write.
             return fits ? nil : try apply(to: &rows, in: context)
@@ -173,7 +173,7 @@ struct GroupClaimNext: WriteOperation {
     var key: Key = []
     var group: Bytes = []
     var consumer: Bytes = []
-    var idleMin: Int64 = 0
+    var idleMillisecondsMin: Int64 = 0
     var first: StreamID = .zero
     var count: Int64 = 100
     var returnsOnlyIDs: Bool = false
@@ -183,7 +183,7 @@ struct GroupClaimNext: WriteOperation {
         "Transfers idle pending entries to a consumer."
     ) {
         let claim = try parse($0)
-        return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))
+        return .write(claim, .nested.withNoGroupError(group: claim.group, orKeys: [claim.key]))
     }
 
     /// `XAUTOCLAIM key group consumer milliseconds start [COUNT count] [JUSTID]`
@@ -199,7 +199,7 @@ struct GroupClaimNext: WriteOperation {
             default: throw .syntax
             }
         }
-        claim.idleMin = try request.integer(4, from: .min, else: "ERR Invalid min-idle-time argument for XAUTOCLAIM")
+        claim.idleMillisecondsMin = try request.integer(4, from: .min, else: "ERR Invalid min-idle-time argument for XAUTOCLAIM")
         guard let first = try request.streamBound(5, isLower: true) else { throw RequestError("ERR invalid start ID for the interval") }
         (claim.first, claim.key, claim.group, claim.consumer) = (first, try request.key(1), try request.value(2), try request.value(3))
         return claim
@@ -212,7 +212,7 @@ struct GroupClaimNext: WriteOperation {
         coder.key(&key, .readWrite)
         coder.string(&group)
         coder.string(&consumer)
-        coder.number(&idleMin)
+        coder.number(&idleMillisecondsMin)
         coder.streamID(&first)
         coder.number(&count)
         coder.flag(&returnsOnlyIDs)
@@ -220,7 +220,7 @@ struct GroupClaimNext: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var open = try OpenGroup(group, at: key, in: rows) else { return .failed(.noGroup) }
-        let claim = GroupClaim(group: group, consumer: consumer, idleMin: idleMin, returnsOnlyIDs: returnsOnlyIDs)
+        let claim = GroupClaim(group: group, consumer: consumer, idleMillisecondsMin: idleMillisecondsMin, returnsOnlyIDs: returnsOnlyIDs)
         let countMax = min(max(Int(clamping: count), 1), scanCountMax)
         // Examine up to ten entries for each one that may be returned. One more entry gives the cursor.
         let examinedMax = countMax * 10
@@ -239,14 +239,14 @@ struct GroupClaimNext: WriteOperation {
             }
         }
         // Release 0.2.0 creates a consumer only when it claims something.
-        if !context.isBelowLevel3 { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
-        try open.stream.finish(in: &rows, slot: context.slot)
+        if !context.isBelowLevel3 { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.lastSeenAt = now } }
+        try open.stream.writeHeader(in: &rows, slot: context.slot)
         return .items([.value((pending.first?.streamID ?? .zero).text), .items(claimed), .values(removed)])
     }
 
     func events(for key: Key) -> [KeyEvent] { [] }
 
     var redisCommand: CommandText {
-        "XAUTOCLAIM \(key: key) \(group) \(consumer) \(idleMin) \(first.text) COUNT \(count) \("JUSTID", if: returnsOnlyIDs)"
+        "XAUTOCLAIM \(key: key) \(group) \(consumer) \(idleMillisecondsMin) \(first.text) COUNT \(count) \("JUSTID", if: returnsOnlyIDs)"
     }
 }

@@ -18,7 +18,7 @@ struct GroupSetID: WriteOperation {
     var createsGroup: Bool = false
     /// The group's new last delivered ID. `.last` stands for the stream's last ID.
     var last: StreamID = .zero
-    var readCount: Int64?
+    var entriesRead: Int64?
     var createsStream: Bool = false
     var group: Bytes = []
 
@@ -26,7 +26,7 @@ struct GroupSetID: WriteOperation {
         .xgroup("create", arity: -5, .insert, "Creates a group.") { .write(try parse($0, createsGroup: true), .ok) },
         .xgroup("setid", arity: -5, .update, "Sets a group's last delivered ID.") {
             let change = try parse($0, createsGroup: false)
-            return .write(change, .ok.naming(group: change.group, of: change.key))
+            return .write(change, .ok.withNoGroupError(group: change.group, of: change.key))
         },
     ]
 
@@ -39,7 +39,7 @@ struct GroupSetID: WriteOperation {
             case "MKSTREAM" where createsGroup: change.createsStream = true
             case "ENTRIESREAD":
                 let count = try options.integer(from: -1, else: "ERR value for ENTRIESREAD must be positive or -1")
-                change.readCount = count < 0 ? nil : count
+                change.entriesRead = count < 0 ? nil : count
             default: throw .syntax
             }
         }
@@ -55,7 +55,7 @@ struct GroupSetID: WriteOperation {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.streamID(&last)
-        coder.optionalCount(&readCount)
+        coder.optionalCount(&entriesRead)
         coder.flag(&createsStream)
         coder.string(&group)
     }
@@ -67,9 +67,9 @@ struct GroupSetID: WriteOperation {
         guard createsGroup == (existing == nil) else { return .failed(createsGroup ? .groupExists : .noGroup) }
         var open = existing ?? OpenGroup(adding: group, StreamGroup(last: .zero), to: stream)
         open.state.last = last == .last ? stream.header.streamState.last : last
-        open.state.readCount = readCount.map { UInt64($0) }
+        open.state.entriesRead = entriesRead.map { UInt64($0) }
         try open.save(in: &rows)
-        try open.stream.finish(in: &rows, slot: context.slot)
+        try open.stream.writeHeader(in: &rows, slot: context.slot)
         return .done
     }
 
@@ -77,7 +77,7 @@ struct GroupSetID: WriteOperation {
 
     var redisCommand: CommandText {
         let id: CommandText = last == StreamID.last ? "$" : "\(last.text)"
-        let options: CommandText = "\("MKSTREAM", if: createsStream) \(option: "ENTRIESREAD", readCount)"
+        let options: CommandText = "\("MKSTREAM", if: createsStream) \(option: "ENTRIESREAD", entriesRead)"
         return "XGROUP \(createsGroup ? "CREATE" : "SETID") \(key: key) \(group) \(id) \(options)"
     }
 }
@@ -105,7 +105,7 @@ struct GroupRemove: WriteOperation {
         guard let stream = try OpenCollection(existing: key, .stream, in: rows) else { return .failed(.streamMissing) }
         guard var open = try OpenGroup(group, of: stream, in: rows) else { return .integer(0) }
         try open.remove(from: &rows, context.rules)
-        try open.stream.finish(in: &rows, slot: context.slot)
+        try open.stream.writeHeader(in: &rows, slot: context.slot)
         return .integer(1)
     }
 
@@ -123,27 +123,27 @@ struct GroupRemove: WriteOperation {
 /// Creates a consumer and returns 1 if it is new, or removes a consumer and returns its number of pending entries.
 struct ConsumerChange: WriteOperation {
     var key: Key = []
-    var removes: Bool = false
+    var removesConsumer: Bool = false
     var group: Bytes = []
     var consumer: Bytes = []
 
     static let commands: [DataCommand] = [
-        .xgroup("createconsumer", arity: 5, .insert, since: "6.2.0", "Creates a consumer.") { try parse($0, removes: false) },
+        .xgroup("createconsumer", arity: 5, .insert, since: "6.2.0", "Creates a consumer.") { try parse($0, removesConsumer: false) },
         .xgroup("delconsumer", arity: 5, .delete, "Deletes a consumer and its pending entries.") {
-            try parse($0, removes: true)
+            try parse($0, removesConsumer: true)
         },
     ]
 
-    private static func parse(_ request: CommandRequest, removes: Bool) throws -> ParsedCommand {
+    private static func parse(_ request: CommandRequest, removesConsumer: Bool) throws -> ParsedCommand {
         let change = try ConsumerChange(
-            key: request.key(2), removes: removes, group: request.value(3), consumer: request.value(4))
-        return .write(change, ReplyForm.integer.naming(group: change.group, of: change.key))
+            key: request.key(2), removesConsumer: removesConsumer, group: request.value(3), consumer: request.value(4))
+        return .write(change, ReplyForm.integer.withNoGroupError(group: change.group, of: change.key))
     }
 
-    var code: OperationCode { .collection(removes ? 101 : 100) }
-    var name: String { removes ? "consumer remove" : "consumer create" }
-    var variants: [ConsumerChange] { [ConsumerChange(), ConsumerChange(removes: true)] }
-    var onlyRemoves: Bool { removes }
+    var code: OperationCode { .collection(removesConsumer ? 101 : 100) }
+    var name: String { removesConsumer ? "consumer remove" : "consumer create" }
+    var variants: [ConsumerChange] { [ConsumerChange(), ConsumerChange(removesConsumer: true)] }
+    var onlyRemoves: Bool { removesConsumer }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -155,25 +155,25 @@ struct ConsumerChange: WriteOperation {
         guard let stream = try OpenCollection(existing: key, .stream, in: rows) else { return .failed(.streamMissing) }
         guard var open = try OpenGroup(group, of: stream, in: rows) else { return .failed(.noGroup) }
         var count: UInt64 = 1
-        if removes {
+        if removesConsumer {
             count = try open.removeConsumer(consumer, from: &rows)
             try open.save(in: &rows)
         } else {
             guard try rows.element(StreamSubkey.consumer(consumer, of: group), of: stream.header) == nil else { return .integer(0) }
             try open.changeConsumer(consumer, in: &rows) { _ in }
         }
-        try open.stream.finish(in: &rows, slot: context.slot)
+        try open.stream.writeHeader(in: &rows, slot: context.slot)
         return .count(count)
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        var open = removes ? try OpenGroup(group, at: key, in: rows) : nil
+        var open = removesConsumer ? try OpenGroup(group, at: key, in: rows) : nil
         guard try open?.drainPending(of: consumer, &progress, in: &rows, slot: context.slot) ?? true else { return nil }
         let outcome = try apply(to: &rows, in: context)
         return if case .integer(let count) = outcome { .integer(count + Int64(progress.count)) } else { outcome }
     }
 
-    func events(for key: Key) -> [KeyEvent] { [.stream(removes ? "xgroup-delconsumer" : "xgroup-createconsumer")] }
+    func events(for key: Key) -> [KeyEvent] { [.stream(removesConsumer ? "xgroup-delconsumer" : "xgroup-createconsumer")] }
 
-    var redisCommand: CommandText { "XGROUP \(removes ? "DELCONSUMER" : "CREATECONSUMER") \(key: key) \(group) \(consumer)" }
+    var redisCommand: CommandText { "XGROUP \(removesConsumer ? "DELCONSUMER" : "CREATECONSUMER") \(key: key) \(group) \(consumer)" }
 }

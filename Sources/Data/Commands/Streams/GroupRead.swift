@@ -21,7 +21,7 @@ package struct GroupRead: WriteOperation {
         let read = options.read
         let form: ReplyForm = .entries(byStream: read.keys)
         let command = ParsedCommand.write(
-            read, form.naming(group: read.group, orKeys: read.keys, suffix: " in XREADGROUP with GROUP option"))
+            read, form.withNoGroupError(group: read.group, orKeys: read.keys, suffix: " in XREADGROUP with GROUP option"))
         // A read of pending entries never blocks.
         return read.readsPending ? command : options.blocking(command, for: .groupEntries(read.group))
     }
@@ -56,7 +56,7 @@ package struct GroupRead: WriteOperation {
             guard var open = try OpenGroup(group, at: key, in: rows) else { continue }
             let entries = id == .last ? try deliverNew(&open, &rows, in: context) : try deliverPending(after: id, &open, &rows, budget)
             for entry in entries { try budget.spend(entry.byteCount) }
-            try open.stream.finish(in: &rows, slot: context.slot)
+            try open.stream.writeHeader(in: &rows, slot: context.slot)
             if id != .last || !entries.isEmpty { answer.append(.entries(entries, ofStreamAt: index)) }
         }
         return .items(answer)
@@ -66,9 +66,9 @@ package struct GroupRead: WriteOperation {
     /// `progress.count` is the size of all entries. `progress.numbers` holds the number of those answers, and the last entry's ID.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard progress.phase > 0 else {
-            let isShort = count.map { $0 <= progress.affordable(OpenGroup.pendingWork * keys.count) } ?? false
+            let isShort = count.map { $0 <= progress.affordableCount(OpenGroup.workPerPendingEntry * keys.count) } ?? false
             let isWhole = isShort || keys.count > 1 && readsPending
-            return try isWhole ? apply(to: &rows, in: context) : applyIfShort(&progress, to: &rows, in: context)
+            return try isWhole ? apply(to: &rows, in: context) : applyIfWithinBudget(&progress, to: &rows, in: context)
         }
         if progress.numbers.isEmpty {
             for key in keys where try OpenGroup(group, at: key, in: rows) == nil { return .failed(.noGroup) }
@@ -81,7 +81,7 @@ package struct GroupRead: WriteOperation {
     }
 
     private func deliverPage(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        progress.workLeft -= OpenGroup.pendingWork
+        progress.workLeft -= OpenGroup.workPerPendingEntry
         let index = progress.phase - 1
         let start = Int(clamping: progress.numbers[0])
         guard var open = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }
@@ -96,7 +96,7 @@ package struct GroupRead: WriteOperation {
             progress.outcomes +=
                 try readsPending
                 ? slice.deliverPending(after: after, &open, &rows, .unlimited) : slice.deliverNew(&open, &rows, in: context)
-            try open.stream.finish(in: &rows, slot: context.slot)
+            try open.stream.writeHeader(in: &rows, slot: context.slot)
         }
         progress.numbers[1...] = [page.last.milliseconds, page.last.sequence]
         guard page.isLast else { return nil }
@@ -126,7 +126,7 @@ package struct GroupRead: WriteOperation {
         let range = readsPending ? StreamSubkey.pending(of: group, consumer, from: first) : StreamSubkey.entries(first, .last)
         let isPending = readsPending
         let bytesMax = min(Outcome.bytesMax, context.answerBytesMax)
-        let isLast: Bool = try progress.scan(range, of: stream, in: rows, work: OpenGroup.pendingWork) { element in
+        let isLast: Bool = try progress.scan(range, of: stream, in: rows, work: OpenGroup.workPerPendingEntry) { element in
             let size: Int =
                 try isPending
                 ? pendingAnswer(element.streamID, rows.entry(element.streamID, of: stream)).byteCount : element.streamEntryByteCount
@@ -163,8 +163,8 @@ package struct GroupRead: WriteOperation {
         let now = rows.time
         let pending = skipsAcknowledgement ? [] : entries
         try open.changeConsumer(consumer, in: &rows) {
-            $0.seenAt = now
-            if !entries.isEmpty { $0.activeAt = now }
+            $0.lastSeenAt = now
+            if !entries.isEmpty { $0.lastActiveAt = now }
             $0.pendingCount += UInt64(pending.count)
         }
         guard let last = entries.last?.streamID else { return [] }
@@ -176,15 +176,15 @@ package struct GroupRead: WriteOperation {
         open.state.pendingCount += UInt64(pending.count)
         let stream = open.stream.header
         if context.rules >= .eighth, try rows.mayHaveRemoved(after: open.state.last, before: entries[0].streamID, in: stream) {
-            open.state.readCount = nil
+            open.state.entriesRead = nil
         }
         open.state.last = last
         // Derive an unknown read count from the first delivered entry. Otherwise it would depend on where a step ends.
-        if open.state.readCount == nil, !context.isBelowLevel3 {
-            open.state.readCount = try rows.addedCount(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)
+        if open.state.entriesRead == nil, !context.isBelowLevel3 {
+            open.state.entriesRead = try rows.entriesAdded(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)
         }
-        open.state.readCount = try open.state.readCount.map { $0 + UInt64(entries.count) } ?? rows.addedCount(upTo: last, in: stream)
-        if last == stream.streamState.last { open.state.readCount = stream.streamState.addedCount }
+        open.state.entriesRead = try open.state.entriesRead.map { $0 + UInt64(entries.count) } ?? rows.entriesAdded(upTo: last, in: stream)
+        if last == stream.streamState.last { open.state.entriesRead = stream.streamState.entriesAdded }
         try open.save(in: &rows)
         return entries.map(\.streamEntry)
     }
@@ -211,7 +211,7 @@ package struct GroupRead: WriteOperation {
         }
         if countsRedelivery {
             let now = rows.time
-            try open.changeConsumer(consumer, in: &rows) { $0.seenAt = now }
+            try open.changeConsumer(consumer, in: &rows) { $0.lastSeenAt = now }
             for (id, entry) in pending where entry != nil {
                 let subkey = StreamSubkey.pending(id, of: group)
                 guard let old = try rows.element(subkey, of: open.stream.header) else { continue }
@@ -260,7 +260,7 @@ struct GroupAcknowledge: WriteOperation {
         guard count > 0 else { return .integer(0) }
         open.state.pendingCount = open.state.pendingCount.reduced(by: count)
         try open.save(in: &rows)
-        try open.stream.finish(in: &rows, slot: context.slot)
+        try open.stream.writeHeader(in: &rows, slot: context.slot)
         return .count(count)
     }
 
@@ -277,7 +277,7 @@ struct GroupPending: ReadOperation {
     var last: StreamID = .zero
     /// The most entries to return. Nil asks for the summary form instead.
     var count: Int64?
-    var idleMin: Int64 = 0
+    var idleMillisecondsMin: Int64 = 0
     var consumer: Bytes?
 
     static let commands: [DataCommand] = .single(
@@ -285,7 +285,7 @@ struct GroupPending: ReadOperation {
         "Returns what consumers still have to deal with."
     ) {
         let pending = try parse($0)
-        return .read(pending, .tree.naming(group: pending.group, orKeys: [pending.key]))
+        return .read(pending, .nested.withNoGroupError(group: pending.group, orKeys: [pending.key]))
     }
 
     /// `XPENDING key group [[IDLE milliseconds] start end count [consumer]]`
@@ -295,7 +295,7 @@ struct GroupPending: ReadOperation {
         let hasIdleTime = request.isWord(3, "IDLE")
         let start = hasIdleTime ? 5 : 3
         guard start + 3...start + 4 ~= request.count else { throw .syntax }
-        if hasIdleTime { pending.idleMin = try request.integer(4) }
+        if hasIdleTime { pending.idleMillisecondsMin = try request.integer(4) }
         pending.first = try request.streamBound(start, isLower: true) ?? .last
         pending.last = try request.streamBound(start + 1, isLower: false) ?? .zero
         pending.count = max(try request.integer(start + 2), 0)
@@ -310,7 +310,7 @@ struct GroupPending: ReadOperation {
         coder.streamID(&first)
         coder.streamID(&last)
         coder.optionalCount(&count)
-        coder.number(&idleMin)
+        coder.number(&idleMillisecondsMin)
         coder.string(&group)
         coder.trailingString(&consumer)
     }
@@ -325,7 +325,7 @@ struct GroupPending: ReadOperation {
         var budget = context.budget
         try rows.forEachPending(of: group, consumer, from: first, to: last, in: stream) { id, delivery in
             let idle = context.now.reduced(by: delivery.time)
-            guard idle >= idleMin else { return true }
+            guard idle >= idleMillisecondsMin else { return true }
             let item: Outcome = .items([.value(id.text), .value(delivery.consumer), .count(idle), .count(delivery.count)])
             try budget.spend(item.byteCount)
             found.append(item)
@@ -352,9 +352,9 @@ extension GroupAcknowledge: SlicedWrite {
         get { ids }
         set { ids = newValue }
     }
-    var itemWork: Int { OpenGroup.pendingWork }
+    var workPerItem: Int { OpenGroup.workPerPendingEntry }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }

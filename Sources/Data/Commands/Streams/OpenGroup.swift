@@ -6,18 +6,18 @@ struct OpenGroup {
     let name: Bytes
     var state: StreamGroup
     /// The stored value of the group's element; nil until a new group is saved.
-    private var stored: Bytes?
+    private var storedValue: Bytes?
 
     /// The work to add or remove a pending entry.
-    static let pendingWork: Int = 3 * (Work.lookUp + Work.write)
+    static let workPerPendingEntry: Int = 3 * (Work.lookUp + Work.write)
 
     /// Nil if the stream or the group does not exist.
     init?(_ name: Bytes, of stream: OpenCollection?, in rows: some ReadableRows) throws {
-        guard let stream, let stored = try rows.element(StreamSubkey.group(name), of: stream.header) else { return nil }
+        guard let stream, let storedValue = try rows.element(StreamSubkey.group(name), of: stream.header) else { return nil }
         self.stream = stream
         self.name = name
-        state = StreamGroup(bytes: stored)
-        self.stored = stored
+        state = StreamGroup(bytes: storedValue)
+        self.storedValue = storedValue
     }
 
     init?(_ name: Bytes, at key: Key, in rows: some ReadableRows) throws {
@@ -35,12 +35,12 @@ struct OpenGroup {
     /// Writes `state` to the group's element.
     mutating func save(in rows: inout some Rows) throws {
         let bytes = state.bytes
-        try stream.put(bytes, at: StreamSubkey.group(name), insteadOf: stored, in: &rows)
-        stored = bytes
+        try stream.put(bytes, at: StreamSubkey.group(name), insteadOf: storedValue, in: &rows)
+        storedValue = bytes
     }
 
     mutating func remove(from rows: inout some Rows, _ rules: EntryRules) throws {
-        if let stored { try stream.remove(Element(subkey: StreamSubkey.group(name), value: stored), from: &rows) }
+        if let storedValue { try stream.remove(Element(subkey: StreamSubkey.group(name), value: storedValue), from: &rows) }
         for consumer in try rows.consumers(of: name, in: stream.header, rules) { _ = try removeConsumer(consumer.name, from: &rows) }
         stream.header.streamState.groupCount = stream.header.streamState.groupCount.reduced(by: 1)
     }
@@ -49,14 +49,14 @@ struct OpenGroup {
     mutating func changeConsumer(_ consumer: Bytes, in rows: inout some Rows, _ change: (inout StreamConsumer) -> Void) throws {
         let subkey = StreamSubkey.consumer(consumer, of: name)
         let old = try rows.element(subkey, of: stream.header)
-        var new = old.map(StreamConsumer.init(bytes:)) ?? StreamConsumer(seenAt: rows.time)
+        var new = old.map(StreamConsumer.init(bytes:)) ?? StreamConsumer(lastSeenAt: rows.time)
         change(&new)
         try stream.put(new.bytes, at: subkey, insteadOf: old, in: &rows)
     }
 
     /// Removes a consumer and its pending entries. Returns the number of those entries.
     mutating func removeConsumer(_ consumer: Bytes, from rows: inout some Rows) throws -> UInt64 {
-        guard let stored = try rows.elementWithSubkey(StreamSubkey.consumer(consumer, of: name), of: stream.header) else { return 0 }
+        guard let storedValue = try rows.elementWithSubkey(StreamSubkey.consumer(consumer, of: name), of: stream.header) else { return 0 }
         var count: UInt64 = 0
         var pages = ElementPages(StreamSubkey.pending(of: name, consumer), of: stream.header)
         while case let page = try pages.next(from: rows), !page.isEmpty {
@@ -66,7 +66,7 @@ struct OpenGroup {
                 count += 1
             }
         }
-        try stream.remove(stored, from: &rows)
+        try stream.remove(storedValue, from: &rows)
         state.pendingCount = state.pendingCount.reduced(by: count)
         return count
     }
@@ -76,15 +76,15 @@ struct OpenGroup {
     mutating func drainPending(of consumer: Bytes?, _ progress: inout WriteProgress, in rows: inout some Rows, slot: UInt64) throws
         -> Bool
     {
-        let limit = progress.affordable(Self.pendingWork)
+        let limit = progress.affordableCount(Self.workPerPendingEntry)
         let page = try rows.elements(in: StreamSubkey.pending(of: name, consumer), of: stream.header, limit: limit + 1)
-        progress.workLeft -= page.count * Self.pendingWork
+        progress.workLeft -= page.count * Self.workPerPendingEntry
         guard page.count > limit else { return true }
         for element in page.dropLast() { try removePending(element.streamID, from: &rows) }
         state.pendingCount = state.pendingCount.reduced(by: UInt64(limit))
         progress.count += limit
         try save(in: &rows)
-        try stream.finish(in: &rows, slot: slot)
+        try stream.writeHeader(in: &rows, slot: slot)
         return false
     }
 

@@ -39,7 +39,7 @@ struct StreamDelete: SteppedWrite {
                 }
                 indexes = try (0..<count).map { _ in try options.next() }
             } else {
-                guard policy == nil, let named = options.take(StreamReferences.Policy.names) else { throw RequestError.syntax }
+                guard policy == nil, let named = options.take(StreamReferences.Policy.keywords) else { throw RequestError.syntax }
                 policy = named
             }
         }
@@ -62,12 +62,12 @@ struct StreamDelete: SteppedWrite {
             return .integers(ids.map { _ in Effect.notFound.rawValue })
         }
         let references = try StreamReferences(policy, of: stream.header, in: rows)
-        let work = Work.lookUp + Work.write + references.work + (group == nil ? 0 : OpenGroup.pendingWork)
-        for id in ids.dropFirst(progress.numbers.count).prefix(progress.affordable(work)) {
+        let work = Work.lookUp + Work.write + references.work + (group == nil ? 0 : OpenGroup.workPerPendingEntry)
+        for id in ids.dropFirst(progress.numbers.count).prefix(progress.affordableCount(work)) {
             progress.numbers.append(UInt64(bitPattern: try remove(id, from: &stream, references, in: &rows).rawValue))
             progress.workLeft -= work
         }
-        try stream.finish(in: &rows, slot: context.slot)
+        try stream.writeHeader(in: &rows, slot: context.slot)
         return progress.numbers.count < ids.count ? nil : .integers(progress.numbers.map { Int64(bitPattern: $0) })
     }
 
@@ -76,7 +76,7 @@ struct StreamDelete: SteppedWrite {
     {
         if let group, try !stream.acknowledge(id, for: group, in: &rows) { return .notFound }
         guard try references.allowsRemoval(of: id, from: stream.header, in: rows) else { return .stillReferenced }
-        try references.release(id, of: &stream, in: &rows)
+        try references.removeReferences(id, of: &stream, in: &rows)
         // As in Redis, an acknowledged entry counts as removed even if it was gone before.
         return try stream.removeEntry(id, from: &rows) || group != nil ? .removed : .notFound
     }
@@ -84,7 +84,7 @@ struct StreamDelete: SteppedWrite {
     func events(for key: Key) -> [KeyEvent] { [.stream("xdel")] }
 
     var redisCommand: CommandText {
-        let rest: CommandText = "\(policy.words) IDS \(ids.count) \(ids.map(\.text))"
+        let rest: CommandText = "\(policy.commandWords) IDS \(ids.count) \(ids.map(\.text))"
         guard let group else { return "XDELEX \(key: key) \(rest)" }
         return "XACKDEL \(key: key) \(group) \(rest)"
     }

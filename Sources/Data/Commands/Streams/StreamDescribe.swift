@@ -40,7 +40,7 @@ struct StreamDescribe: ReadOperation {
             "xinfo|\(name)", arity: arity, [.readonly], keys: .run(2, 2, [.readOnly, .access]), .stream, tips: tips, since: "5.0.0", summary
         ) {
             let describe = try parse($0)
-            return .read(describe, .items { describe.reply(to: $0) }.naming(group: describe.group ?? [], of: describe.key))
+            return .read(describe, .items { describe.reply(to: $0) }.withNoGroupError(group: describe.group ?? [], of: describe.key))
         }
     }
 
@@ -71,7 +71,9 @@ struct StreamDescribe: ReadOperation {
             return .items(
                 try rows.groups(of: stream, budget: context.budget).map { name, state in
                     let consumerCount = try rows.consumers(of: name, in: stream, context.rules).count
-                    let counts = [state.readCount, try rows.lag(of: state, in: stream, context.rules)].map { $0.map(Int64.init(clamping:)) }
+                    let counts = [state.entriesRead, try rows.lag(of: state, in: stream, context.rules)].map {
+                        $0.map(Int64.init(clamping:))
+                    }
                     return .items([
                         .value(name), .integer(Int64(consumerCount)), .count(state.pendingCount), .value(state.last.text),
                         .integers(counts),
@@ -81,8 +83,8 @@ struct StreamDescribe: ReadOperation {
             guard let group, try rows.group(group, of: stream) != nil else { return .failed(.noGroup) }
             return .items(
                 try rows.consumers(of: group, in: stream, context.rules, budget: context.budget).map { name, state in
-                    let inactive: Outcome = state.activeAt == 0 ? .integer(-1) : .count(context.now.reduced(by: state.activeAt))
-                    return .items([.value(name), .count(state.pendingCount), .count(context.now.reduced(by: state.seenAt)), inactive])
+                    let inactive: Outcome = state.lastActiveAt == 0 ? .integer(-1) : .count(context.now.reduced(by: state.lastActiveAt))
+                    return .items([.value(name), .count(state.pendingCount), .count(context.now.reduced(by: state.lastSeenAt)), inactive])
                 })
         }
     }
@@ -91,7 +93,8 @@ struct StreamDescribe: ReadOperation {
         let state = stream.streamState
         let ends = try [rows.firstEntry(of: stream), rows.lastEntry(of: stream)].map { $0?.streamEntry ?? .value(nil) }
         return [
-            .count(stream.count), .value(state.last.text), .value(state.removed.text), .count(state.addedCount), .count(state.groupCount),
+            .count(stream.count), .value(state.last.text), .value(state.maxDeletedID.text), .count(state.entriesAdded),
+            .count(state.groupCount),
         ] + ends
     }
 
@@ -101,26 +104,26 @@ struct StreamDescribe: ReadOperation {
         switch subject {
         case .stream:
             guard parts.count == 7 else { return nil }
-            let ends = Self.named(["groups", "first-entry", "last-entry"], parts[4...])
+            let ends = Self.mapEntries(["groups", "first-entry", "last-entry"], parts[4...])
             return .map(Self.header(parts) + ends)
         case .wholeStream:
             guard parts.count == 9, case .stream(let stream)? = FlatCollection(.stream, parts: parts[7...])?.value else { return nil }
             let entries = stream.entries.map { Reply.array([.bulk($0.id.text), .strings($0.fields)]) }
-            return .map(Self.header(parts) + Self.named(["entries": .array(entries), "groups": .array(stream.groups.map(reply))]))
+            return .map(Self.header(parts) + Self.mapEntries(["entries": .array(entries), "groups": .array(stream.groups.map(reply))]))
         case .groups:
             return .array(
                 parts.map {
                     guard case .items(let parts) = $0, parts.count == 5, case .integers(let counts) = parts[4], counts.count == 2 else {
                         return .null
                     }
-                    let progress = Self.named(["entries-read": .number(counts[0]), "lag": .number(counts[1])])
-                    return .map(Self.named(["name", "consumers", "pending", "last-delivered-id"], parts[...]) + progress)
+                    let progress = Self.mapEntries(["entries-read": .number(counts[0]), "lag": .number(counts[1])])
+                    return .map(Self.mapEntries(["name", "consumers", "pending", "last-delivered-id"], parts[...]) + progress)
                 })
         case .consumers:
             return .array(
                 parts.map {
                     guard case .items(let parts) = $0, parts.count == 4 else { return .null }
-                    return .map(Self.named(["name", "pending", "idle", "inactive"], parts[...]))
+                    return .map(Self.mapEntries(["name", "pending", "idle", "inactive"], parts[...]))
                 })
         }
     }
@@ -129,11 +132,11 @@ struct StreamDescribe: ReadOperation {
         // Clients expect a count of radix tree nodes, so report blocks. Here a block is the unit that `~` trims.
         let blockCount: Int64 =
             if case .integer(let count) = summary[0], count > 0 { (count - 1) / StreamTrimming.entriesPerBlock + 1 } else { 0 }
-        let firstID: Reply = if case .items(let entry) = summary[5], let id = entry.first { Reply(tree: id) } else { .text("0-0") }
-        return named([
-            "length": Reply(tree: summary[0]), "radix-tree-keys": .integer(blockCount), "radix-tree-nodes": .integer(blockCount + 1),
-            "last-generated-id": Reply(tree: summary[1]), "max-deleted-entry-id": Reply(tree: summary[2]),
-            "entries-added": Reply(tree: summary[3]), "recorded-first-entry-id": firstID,
+        let firstID: Reply = if case .items(let entry) = summary[5], let id = entry.first { Reply(nested: id) } else { .text("0-0") }
+        return mapEntries([
+            "length": Reply(nested: summary[0]), "radix-tree-keys": .integer(blockCount), "radix-tree-nodes": .integer(blockCount + 1),
+            "last-generated-id": Reply(nested: summary[1]), "max-deleted-entry-id": Reply(nested: summary[2]),
+            "entries-added": Reply(nested: summary[3]), "recorded-first-entry-id": firstID,
         ])
     }
 
@@ -142,8 +145,8 @@ struct StreamDescribe: ReadOperation {
             .sorted { $0.delivery.id < $1.delivery.id }.prefix(countMax)
             .map { Reply.array([.bulk($1.id.text), .bulk($0), Self.count($1.time), Self.count($1.count)]) }
         return .map(
-            Self.named([
-                "name": .bulk(group.name), "last-delivered-id": .bulk(group.last.text), "entries-read": Self.count(group.readCount),
+            Self.mapEntries([
+                "name": .bulk(group.name), "last-delivered-id": .bulk(group.last.text), "entries-read": Self.count(group.entriesRead),
                 "lag": Self.count(group.lag), "pel-count": Self.count(group.consumers.reduce(0 as UInt64) { $0 &+ $1.pendingCount }),
                 "pending": .array(pending), "consumers": .array(group.consumers.map(Self.reply)),
             ]))
@@ -151,16 +154,17 @@ struct StreamDescribe: ReadOperation {
 
     private static func reply(for consumer: WholeStream.Consumer) -> Reply {
         .map(
-            named([
-                "name": .bulk(consumer.name), "seen-time": count(consumer.seenAt),
-                "active-time": consumer.activeAt == 0 ? .integer(-1) : count(consumer.activeAt), "pel-count": count(consumer.pendingCount),
+            mapEntries([
+                "name": .bulk(consumer.name), "seen-time": count(consumer.lastSeenAt),
+                "active-time": consumer.lastActiveAt == 0 ? .integer(-1) : count(consumer.lastActiveAt),
+                "pel-count": count(consumer.pendingCount),
                 "pending": .array(consumer.pending.map { .array([.bulk($0.id.text), count($0.time), count($0.count)]) }),
             ]))
     }
 
-    private static func named(_ values: KeyValuePairs<String, Reply>) -> [Reply] { values.flatMap { [.text($0), $1] } }
-    private static func named(_ names: [String], _ parts: ArraySlice<Outcome>) -> [Reply] {
-        zip(names, parts).flatMap { [.text($0), Reply(tree: $1)] }
+    private static func mapEntries(_ values: KeyValuePairs<String, Reply>) -> [Reply] { values.flatMap { [.text($0), $1] } }
+    private static func mapEntries(_ names: [String], _ parts: ArraySlice<Outcome>) -> [Reply] {
+        zip(names, parts).flatMap { [.text($0), Reply(nested: $1)] }
     }
     private static func count(_ number: UInt64?) -> Reply { .number(number.map(Int64.init(clamping:))) }
 }

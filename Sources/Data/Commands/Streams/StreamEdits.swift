@@ -4,7 +4,7 @@ import DecreeRows
 /// Adds an entry, and returns its ID.
 struct StreamAdd: SteppedWrite {
     /// How much of the ID the client gave. The raw values are part of the log format.
-    enum GivenPart: Int64 {
+    enum ExplicitIDPart: Int64 {
         case nothing = 0
         case milliseconds = 1
         case whole = 2
@@ -12,7 +12,7 @@ struct StreamAdd: SteppedWrite {
 
     var key: Key = []
     var onlyIfExists: Bool = false
-    var givenPart: GivenPart = .nothing
+    var explicitIDPart: ExplicitIDPart = .nothing
     var id: StreamID = .zero
     var trimming = StreamTrimming()
     /// Fields and values, alternating.
@@ -33,19 +33,19 @@ struct StreamAdd: SteppedWrite {
             } else if let trimming = try StreamTrimming(parsing: &options) {
                 add.trimming = trimming
             } else {
-                guard policy == nil, let named = options.take(StreamReferences.Policy.names) else { break }
+                guard policy == nil, let named = options.take(StreamReferences.Policy.keywords) else { break }
                 policy = named
-                try add.trimming.takeLimit(from: &options)
+                try add.trimming.parseLimit(from: &options)
             }
         }
-        add.trimming.follow(policy)
+        add.trimming.setPolicy(policy)
         let fieldCount = options.remainingCount - 1
         guard fieldCount >= 2, fieldCount.isMultiple(of: 2) else { throw .wrongArity("xadd") }
         let text = request.arguments.text(options.index)
         if text.hasSuffix("-*") {
-            (add.givenPart, add.id) = (.milliseconds, try StreamID(parsing: text.dropLast(2)))
+            (add.explicitIDPart, add.id) = (.milliseconds, try StreamID(parsing: text.dropLast(2)))
         } else if text != "*" {
-            (add.givenPart, add.id) = (.whole, try StreamID(parsing: text))
+            (add.explicitIDPart, add.id) = (.whole, try StreamID(parsing: text))
             guard add.id > .zero else { throw RequestError("ERR The ID specified in XADD must be greater than 0-0") }
         }
         (add.key, add.fields) = (try request.key(1), try request.values(from: options.index + 1))
@@ -59,7 +59,7 @@ struct StreamAdd: SteppedWrite {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.flag(&onlyIfExists)
-        coder.choice(&givenPart)
+        coder.choice(&explicitIDPart)
         coder.streamID(&id)
         trimming.operands(&coder)
         coder.strings(&fields)
@@ -76,18 +76,18 @@ struct StreamAdd: SteppedWrite {
             }
             try stream.put(StreamFields.bytes(fields), at: StreamSubkey.entry(id), insteadOf: nil, in: &rows)
             state.last = id
-            state.addedCount += 1
+            state.entriesAdded += 1
             stream.header.streamState = state
             stream.header.count += 1
             progress.phase = 1
         }
         let isDone = try trimming.trim(&stream, &progress, in: &rows, hasAdded: true)
-        try stream.finish(in: &rows, slot: context.slot)
+        try stream.writeHeader(in: &rows, slot: context.slot)
         return isDone ? .value(state.last.text) : nil
     }
 
     private func newID(after last: StreamID, at time: UInt64) -> StreamID? {
-        switch givenPart {
+        switch explicitIDPart {
         case .nothing: time > last.milliseconds ? StreamID(time, 0) : last.next
         case .milliseconds where id.milliseconds > last.milliseconds: StreamID(id.milliseconds, 0)
         case .milliseconds: id.milliseconds == last.milliseconds && last.sequence < .max ? last.next : nil
@@ -99,12 +99,12 @@ struct StreamAdd: SteppedWrite {
 
     var redisCommand: CommandText {
         let given: Bytes =
-            switch givenPart {
+            switch explicitIDPart {
             case .nothing: Bytes("*".utf8)
             case .milliseconds: Bytes("\(id.milliseconds)-*".utf8)
             case .whole: id.text
             }
-        return "XADD \(key: key) \("NOMKSTREAM", if: onlyIfExists) \(trimming.words) \(given) \(fields)"
+        return "XADD \(key: key) \("NOMKSTREAM", if: onlyIfExists) \(trimming.commandWords) \(given) \(fields)"
     }
 }
 
@@ -129,7 +129,7 @@ struct StreamRemove: WriteOperation {
         guard var stream = try OpenCollection(existing: key, .stream, in: rows) else { return .integer(0) }
         let oldCount = stream.header.count
         for id in ids { _ = try stream.removeEntry(id, from: &rows) }
-        try stream.finish(in: &rows, slot: context.slot)
+        try stream.writeHeader(in: &rows, slot: context.slot)
         return .count(oldCount - stream.header.count)
     }
 
@@ -142,8 +142,8 @@ struct StreamRemove: WriteOperation {
 struct StreamSetID: WriteOperation {
     var key: Key = []
     var last: StreamID = .zero
-    var addedCount: Int64?
-    var removed: StreamID = .zero
+    var entriesAdded: Int64?
+    var maxDeletedID: StreamID = .zero
 
     static let commands: [DataCommand] = .single(
         "xsetid", arity: -3, .fastWrite, keys: .updates, .stream, since: "5.0.0", "Sets the last ID of a stream."
@@ -155,13 +155,13 @@ struct StreamSetID: WriteOperation {
         var options = request.options(from: 3)
         while let word = options.word() {
             switch word {
-            case "ENTRIESADDED": change.addedCount = try options.integer(from: 0, else: "ERR entries_added must be positive")
-            case "MAXDELETEDID": change.removed = try request.streamID(try options.next())
+            case "ENTRIESADDED": change.entriesAdded = try options.integer(from: 0, else: "ERR entries_added must be positive")
+            case "MAXDELETEDID": change.maxDeletedID = try request.streamID(try options.next())
             default: throw .syntax
             }
         }
         change.last = try request.streamID(2)
-        guard change.removed <= change.last else {
+        guard change.maxDeletedID <= change.last else {
             throw RequestError("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
         }
         change.key = try request.key(1)
@@ -174,31 +174,31 @@ struct StreamSetID: WriteOperation {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.streamID(&last)
-        coder.optionalCount(&addedCount)
-        coder.streamID(&removed)
+        coder.optionalCount(&entriesAdded)
+        coder.streamID(&maxDeletedID)
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var stream = try OpenCollection(existing: key, .stream, in: rows) else { return .failed(.noSuchKey) }
         var state = stream.header.streamState
         if let newest = try rows.lastEntry(of: stream.header), last < newest.streamID { return .failed(.streamBehindLast) }
-        guard last >= state.removed else { return .failed(.streamBehindRemoved) }
-        if let addedCount {
-            guard addedCount >= stream.header.count else { return .failed(.streamCountTooSmall) }
-            state.addedCount = UInt64(addedCount)
+        guard last >= state.maxDeletedID else { return .failed(.streamBehindRemoved) }
+        if let entriesAdded {
+            guard entriesAdded >= stream.header.count else { return .failed(.streamCountTooSmall) }
+            state.entriesAdded = UInt64(entriesAdded)
         }
         state.last = last
-        state.removed = max(state.removed, removed)
+        state.maxDeletedID = max(state.maxDeletedID, maxDeletedID)
         stream.header.streamState = state
-        stream.touch()
-        try stream.finish(in: &rows, slot: context.slot)
+        stream.markChanged()
+        try stream.writeHeader(in: &rows, slot: context.slot)
         return .done
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xsetid")] }
 
     var redisCommand: CommandText {
-        "XSETID \(key: key) \(last.text) \(option: "ENTRIESADDED", addedCount) \("MAXDELETEDID \(removed.text)", if: removed != .zero)"
+        "XSETID \(key: key) \(last.text) \(option: "ENTRIESADDED", entriesAdded) \("MAXDELETEDID \(maxDeletedID.text)", if: maxDeletedID != .zero)"
     }
 }
 
@@ -207,9 +207,9 @@ extension StreamRemove: SlicedWrite {
         get { ids }
         set { ids = newValue }
     }
-    var itemWork: Int { Work.lookUp + Work.write }
+    var workPerItem: Int { Work.lookUp + Work.write }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        try proceedInSlices(&progress, on: &rows, in: context)
+        try applyNextSlice(&progress, on: &rows, in: context)
     }
 }

@@ -2,13 +2,13 @@ import DecreeRESP
 import DecreeRows
 
 extension StreamID {
-    static let invalid = RequestError("ERR Invalid stream ID specified as stream command argument")
+    static let invalidIDError = RequestError("ERR Invalid stream ID specified as stream command argument")
 
     /// `milliseconds[-sequence]`
     init(parsing text: some StringProtocol, defaultSequence: UInt64 = 0) throws(RequestError) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         let numbers = parts.prefix(2).compactMap { $0.utf8.allSatisfy { 48...57 ~= $0 } ? UInt64($0) : nil }
-        guard numbers.count == parts.count, let milliseconds = numbers.first else { throw Self.invalid }
+        guard numbers.count == parts.count, let milliseconds = numbers.first else { throw Self.invalidIDError }
         self.init(milliseconds, numbers.count == 2 ? numbers[1] : defaultSequence)
     }
 }

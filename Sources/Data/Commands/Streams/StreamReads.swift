@@ -23,7 +23,7 @@ struct StreamRange: ReadOperation {
             guard let last = try $0.streamBound(isReversed ? 2 : 3, isLower: false), let first else {
                 throw RequestError("ERR invalid start or end ID for the interval")
             }
-            return .read(StreamRange(key: try $0.key(1), first: first, last: last, isReversed: isReversed, count: count), .tree)
+            return .read(StreamRange(key: try $0.key(1), first: first, last: last, isReversed: isReversed, count: count), .nested)
         }
     }
 
@@ -104,7 +104,7 @@ extension ReadableRows {
 /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key … id …`;
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key … id …`
 struct StreamReadOptions {
-    private static let repetitionsMax: Int = 16
+    private static let repeatedKeysMax: Int = 16
 
     /// The parsed operands. `XREAD` uses only the keys, the count and the IDs.
     private(set) var read = GroupRead()
@@ -138,8 +138,8 @@ struct StreamReadOptions {
         let firstID = (options.index + request.count) / 2
         let keys = try request.keys(options.index..<firstID)
         // Each repetition of a stream gets its own answer, so a short request could otherwise use unbounded memory.
-        guard keys.count <= Self.repetitionsMax || keys.count - Set(keys).count <= Self.repetitionsMax else {
-            throw RequestError(limit: "ERR the list of streams repeats keys more than \(Self.repetitionsMax) times: name each stream once")
+        guard keys.count <= Self.repeatedKeysMax || keys.count - Set(keys).count <= Self.repeatedKeysMax else {
+            throw RequestError(limit: "ERR the list of streams repeats keys more than \(Self.repeatedKeysMax) times: name each stream once")
         }
         read.keys = keys
         for index in firstID..<request.count { read.ids.append(try Self.id(request.arguments.text(index), isForGroup: isForGroup)) }

@@ -10,16 +10,16 @@ struct StreamReferences {
         /// `ACKED`: an entry is removed only after every group has read and acknowledged it.
         case onlyAcknowledged = 2
 
-        static let names: KeyValuePairs<StaticString, Policy> = ["KEEPREF": .keep, "DELREF": .delete, "ACKED": .onlyAcknowledged]
+        static let keywords: KeyValuePairs<StaticString, Policy> = ["KEEPREF": .keep, "DELREF": .delete, "ACKED": .onlyAcknowledged]
 
-        var words: CommandText { self == .keep ? "" : self == .delete ? "DELREF" : "ACKED" }
+        var commandWords: CommandText { self == .keep ? "" : self == .delete ? "DELREF" : "ACKED" }
     }
 
     private let policy: Policy
     /// The groups that have pending entries.
     private let groups: [Bytes]
     /// No entry after this ID may be removed.
-    let lastRemovable: StreamID
+    let lastRemovableID: StreamID
     /// The largest number of pending entries in any group.
     let pendingCount: UInt64
 
@@ -28,19 +28,19 @@ struct StreamReferences {
         self.policy = policy
         groups = all.filter { $0.state.pendingCount > 0 }.map(\.name)
         pendingCount = all.map(\.state.pendingCount).max() ?? 0
-        lastRemovable = policy == .onlyAcknowledged ? all.map(\.state.last).min() ?? .last : .last
+        lastRemovableID = policy == .onlyAcknowledged ? all.map(\.state.last).min() ?? .last : .last
     }
 
     /// The work to handle the references to one entry.
-    var work: Int { groups.count * (policy == .delete ? OpenGroup.pendingWork : Work.lookUp) }
+    var work: Int { groups.count * (policy == .delete ? OpenGroup.workPerPendingEntry : Work.lookUp) }
 
     func allowsRemoval(of id: StreamID, from stream: Collection, in rows: some ReadableRows) throws -> Bool {
         guard policy == .onlyAcknowledged else { return true }
-        return try id <= lastRemovable && groups.allSatisfy { try rows.delivery(id, of: $0, in: stream) == nil }
+        return try id <= lastRemovableID && groups.allSatisfy { try rows.delivery(id, of: $0, in: stream) == nil }
     }
 
     /// Removes the entry from every group's pending entries, if the policy is `delete`.
-    func release(_ id: StreamID, of stream: inout OpenCollection, in rows: inout some Rows) throws {
+    func removeReferences(_ id: StreamID, of stream: inout OpenCollection, in rows: inout some Rows) throws {
         guard policy == .delete else { return }
         for group in groups { _ = try stream.acknowledge(id, for: group, in: &rows) }
     }
@@ -61,7 +61,7 @@ extension OpenCollection {
         guard let entry: Element = try rows.entry(id, of: header) else { return false }
         try remove(entry, from: &rows)
         header.count -= 1
-        if id > header.streamState.removed { header.streamState.removed = id }
+        if id > header.streamState.maxDeletedID { header.streamState.maxDeletedID = id }
         return true
     }
 }

@@ -13,13 +13,13 @@ extension Outcome {
 
 extension Reply {
     /// Nested outcomes become nested arrays.
-    init(tree outcome: Outcome) {
+    init(nested outcome: Outcome) {
         switch outcome {
         case .value(let value): self = .string(value)
         case .values(let values): self = .strings(values)
         case .integer(let number): self = .integer(number)
         case .integers(let numbers): self = .array(numbers.map(Reply.number))
-        case .items(let items): self = .array(items.map(Reply.init(tree:)))
+        case .items(let items): self = .array(items.map(Reply.init(nested:)))
         case .transaction(nil): self = .nullArray
         case .done, .set, .page, .type, .transaction, .failed: self = .null
         }
@@ -31,17 +31,17 @@ extension ReplyForm {
         ReplyForm { if case .items(let items) = $0 { make(items) } else { nil } }
     }
 
-    static let tree: ReplyForm = .items { Reply(tree: .items($0)) }
+    static let nested: ReplyForm = .items { Reply(nested: .items($0)) }
 
     /// Adds the `NOGROUP` error for a command that does not distinguish a missing key from a missing group. It lists all keys, since the
     /// outcome does not say which one failed.
-    func naming(group: Bytes, orKeys keys: [Key], suffix: String = "") -> ReplyForm {
-        explaining(.noGroup, as: "NOGROUP No such key \(Self.quoted(keys: keys)) or consumer group \(Self.quoted(group))\(suffix)")
+    func withNoGroupError(group: Bytes, orKeys keys: [Key], suffix: String = "") -> ReplyForm {
+        withErrorText(.noGroup, as: "NOGROUP No such key \(Self.quoted(keys: keys)) or consumer group \(Self.quoted(group))\(suffix)")
     }
 
     /// Adds the `NOGROUP` error for a command that has a separate error for a missing key.
-    func naming(group: Bytes, of key: Key) -> ReplyForm {
-        explaining(.noGroup, as: "NOGROUP No such consumer group \(Self.quoted(group)) for key name \(Self.quoted(keys: [key]))")
+    func withNoGroupError(group: Bytes, of key: Key) -> ReplyForm {
+        withErrorText(.noGroup, as: "NOGROUP No such consumer group \(Self.quoted(group)) for key name \(Self.quoted(keys: [key]))")
     }
 
     private static func quoted(_ name: Bytes) -> String { "'\(String(decoding: name, as: UTF8.self))'" }
@@ -54,9 +54,9 @@ extension ReplyForm {
                 guard case .items(let parts) = stream, parts.count == 2, case .integer(let index) = parts[0],
                     keys.indices.contains(Int(clamping: index))
                 else { return nil }
-                pairs += [.bulk(Database.name(of: keys[Int(index)])), Reply(tree: parts[1])]
+                pairs += [.bulk(Database.name(of: keys[Int(index)])), Reply(nested: parts[1])]
             }
-            return pairs.isEmpty ? .nullArray : .keyed(pairs)
+            return pairs.isEmpty ? .nullArray : .mapOrPairs(pairs)
         }
     }
 }

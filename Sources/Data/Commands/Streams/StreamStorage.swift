@@ -4,9 +4,9 @@ import DecreeRows
 struct StreamState {
     var last: StreamID
     /// The number of entries that were ever added.
-    var addedCount: UInt64
+    var entriesAdded: UInt64
     /// The highest ID that `XDEL` has removed.
-    var removed: StreamID
+    var maxDeletedID: StreamID
     var groupCount: UInt64
 }
 
@@ -14,11 +14,13 @@ extension Collection {
     var streamState: StreamState {
         get {
             let all = details + repeatElement(0, count: max(0, 6 - details.count))
-            return StreamState(last: StreamID(all[0], all[1]), addedCount: all[2], removed: StreamID(all[3], all[4]), groupCount: all[5])
+            return StreamState(
+                last: StreamID(all[0], all[1]), entriesAdded: all[2], maxDeletedID: StreamID(all[3], all[4]), groupCount: all[5])
         }
         set(new) {
             details = [
-                new.last.milliseconds, new.last.sequence, new.addedCount, new.removed.milliseconds, new.removed.sequence, new.groupCount,
+                new.last.milliseconds, new.last.sequence, new.entriesAdded, new.maxDeletedID.milliseconds, new.maxDeletedID.sequence,
+                new.groupCount,
             ]
         }
     }
@@ -35,11 +37,11 @@ enum StreamSubkey {
 
     static func entry(_ id: StreamID) -> Bytes { [1] + id.bytes }
     static func group(_ group: Bytes) -> Bytes { [2] + group }
-    static func consumer(_ consumer: Bytes, of group: Bytes) -> Bytes { [3] + counted(group) + consumer }
+    static func consumer(_ consumer: Bytes, of group: Bytes) -> Bytes { [3] + lengthPrefixed(group) + consumer }
 
     /// Returns a pending entry's subkey in the group's list, or in `consumer`'s list if given. Each pending entry is in both.
     static func pending(_ id: StreamID, of group: Bytes, _ consumer: Bytes? = nil) -> Bytes {
-        consumer.map { [5] + counted(group) + counted($0) + id.bytes } ?? [4] + counted(group) + id.bytes
+        consumer.map { [5] + lengthPrefixed(group) + lengthPrefixed($0) + id.bytes } ?? [4] + lengthPrefixed(group) + id.bytes
     }
 
     static func entries(_ first: StreamID, _ last: StreamID, isReversed: Bool = false) -> ElementRange {
@@ -57,7 +59,7 @@ enum StreamSubkey {
         ElementRange(from: pending(first, of: group, consumer), to: pending(last, of: group, consumer) + [0])
     }
 
-    private static func counted(_ name: Bytes) -> Bytes { Bytes(ordered: UInt64(name.count)) + name }
+    private static func lengthPrefixed(_ name: Bytes) -> Bytes { Bytes(ordered: UInt64(name.count)) + name }
 }
 
 extension Element {
@@ -101,33 +103,33 @@ struct StreamGroup {
     /// The last ID that was delivered.
     var last: StreamID
     /// How many entries the group has read. Nil if that is unknown, because the group started mid-stream or entries were removed.
-    var readCount: UInt64?
+    var entriesRead: UInt64?
     var pendingCount: UInt64 = 0
 
-    var bytes: Bytes { Bytes(numbers: [last.milliseconds, last.sequence, readCount ?? .max, pendingCount]) }
+    var bytes: Bytes { Bytes(numbers: [last.milliseconds, last.sequence, entriesRead ?? .max, pendingCount]) }
 }
 
 extension StreamGroup {
     init(bytes: Bytes) {
         let numbers = ([UInt64](text: bytes) ?? []) + [0, 0, 0, 0]
-        self.init(last: StreamID(numbers[0], numbers[1]), readCount: numbers[2] == .max ? nil : numbers[2], pendingCount: numbers[3])
+        self.init(last: StreamID(numbers[0], numbers[1]), entriesRead: numbers[2] == .max ? nil : numbers[2], pendingCount: numbers[3])
     }
 }
 
 /// The value of a consumer's element.
 struct StreamConsumer {
-    var seenAt: UInt64
+    var lastSeenAt: UInt64
     /// When the consumer last received an entry; 0 if never.
-    var activeAt: UInt64 = 0
+    var lastActiveAt: UInt64 = 0
     var pendingCount: UInt64 = 0
 
-    var bytes: Bytes { Bytes(numbers: [seenAt, activeAt, pendingCount]) }
+    var bytes: Bytes { Bytes(numbers: [lastSeenAt, lastActiveAt, pendingCount]) }
 }
 
 extension StreamConsumer {
     init(bytes: Bytes) {
         let numbers = ([UInt64](text: bytes) ?? []) + [0, 0, 0]
-        self.init(seenAt: numbers[0], activeAt: numbers[1], pendingCount: numbers[2])
+        self.init(lastSeenAt: numbers[0], lastActiveAt: numbers[1], pendingCount: numbers[2])
     }
 }
 
@@ -182,17 +184,19 @@ extension ReadableRows {
     }
 
     func groups(of stream: Collection, budget: AnswerBudget = .unlimited) throws -> [(name: Bytes, state: StreamGroup)] {
-        try named(in: StreamSubkey.groups, of: stream, budget).map { ($0, StreamGroup(bytes: $1)) }
+        try namesAndValues(in: StreamSubkey.groups, of: stream, budget).map { ($0, StreamGroup(bytes: $1)) }
     }
 
     func consumers(of group: Bytes, in stream: Collection, _ rules: EntryRules, budget: AnswerBudget = .unlimited) throws -> [(
         name: Bytes, state: StreamConsumer
     )] {
-        try named(in: StreamSubkey.consumers(of: group, rules), of: stream, budget).map { ($0, StreamConsumer(bytes: $1)) }
+        try namesAndValues(in: StreamSubkey.consumers(of: group, rules), of: stream, budget).map { ($0, StreamConsumer(bytes: $1)) }
     }
 
     /// Returns the names and values in a range whose subkeys consist of its lower bound followed by a name.
-    private func named(in range: ElementRange, of stream: Collection, _ budget: AnswerBudget) throws -> [(name: Bytes, value: Bytes)] {
+    private func namesAndValues(in range: ElementRange, of stream: Collection, _ budget: AnswerBudget) throws -> [(
+        name: Bytes, value: Bytes
+    )] {
         var budget = budget
         var found: [(name: Bytes, value: Bytes)] = []
         try forEachElement(in: range, of: stream) {
@@ -206,10 +210,10 @@ extension ReadableRows {
     /// How many entries the group has not read yet. Nil if that is unknown.
     func lag(of group: StreamGroup, in stream: Collection, _ rules: EntryRules) throws -> UInt64? {
         let state = stream.streamState
-        // `readCount` is misleading if an unread entry was deleted, since that entry would count as lag.
-        let isCountExact = stream.count == 0 || state.removed == .zero || state.removed < group.last
-        let lag = try ((isCountExact ? group.readCount : nil) ?? addedCount(upTo: group.last, in: stream)).map(
-            state.addedCount.reduced(by:))
+        // `entriesRead` is misleading if an unread entry was deleted, since that entry would count as lag.
+        let isCountExact = stream.count == 0 || state.maxDeletedID == .zero || state.maxDeletedID < group.last
+        let lag = try ((isCountExact ? group.entriesRead : nil) ?? entriesAdded(upTo: group.last, in: stream)).map(
+            state.entriesAdded.reduced(by:))
         // Trimmed entries don't count as lag, so the lag is at most the stream's length.
         return rules >= .eighth ? lag.map { min($0, stream.count) } : lag
     }
@@ -217,14 +221,14 @@ extension ReadableRows {
     /// Whether entries between `last` and `next` may be missing: one after `last` was deleted, or trimming made `next` the first entry.
     func mayHaveRemoved(after last: StreamID, before next: StreamID, in stream: Collection) throws -> Bool {
         let state = stream.streamState
-        return try state.removed > last || state.addedCount > stream.count && firstEntry(of: stream)?.streamID == next
+        return try state.maxDeletedID > last || state.entriesAdded > stream.count && firstEntry(of: stream)?.streamID == next
     }
 
     /// How many entries were ever added up to this ID. Nil if that is unknown, because later ones may have been removed.
-    func addedCount(upTo id: StreamID, in stream: Collection) throws -> UInt64? {
+    func entriesAdded(upTo id: StreamID, in stream: Collection) throws -> UInt64? {
         let state = stream.streamState
-        guard id < state.last, let first = try firstEntry(of: stream)?.streamID else { return state.addedCount }
-        guard state.removed < first, id <= first else { return nil }
-        return state.addedCount.reduced(by: stream.count) + (id == first ? 1 : 0)
+        guard id < state.last, let first = try firstEntry(of: stream)?.streamID else { return state.entriesAdded }
+        guard state.maxDeletedID < first, id <= first else { return nil }
+        return state.entriesAdded.reduced(by: stream.count) + (id == first ? 1 : 0)
     }
 }

@@ -11,10 +11,10 @@ struct StreamTrim: SteppedWrite {
         "Removes the oldest entries."
     ) {
         var options = $0.options(from: 2)
-        let policy = options.take(StreamReferences.Policy.names)
+        let policy = options.take(StreamReferences.Policy.keywords)
         guard var trimming = try StreamTrimming(parsing: &options) else { throw RequestError.syntax }
-        trimming.follow(policy ?? options.take(StreamReferences.Policy.names))
-        try trimming.takeLimit(from: &options)
+        trimming.setPolicy(policy ?? options.take(StreamReferences.Policy.keywords))
+        try trimming.parseLimit(from: &options)
         guard !options.hasMore else { throw RequestError.syntax }
         return .write(StreamTrim(key: try $0.key(1), trimming: trimming), .integer)
     }
@@ -31,13 +31,13 @@ struct StreamTrim: SteppedWrite {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var stream = try OpenCollection(existing: key, .stream, in: rows) else { return .integer(0) }
         let isDone = try trimming.trim(&stream, &progress, in: &rows)
-        try stream.finish(in: &rows, slot: context.slot)
+        try stream.writeHeader(in: &rows, slot: context.slot)
         return isDone ? .integer(Int64(progress.count)) : nil
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xtrim")] }
 
-    var redisCommand: CommandText { "XTRIM \(key: key) \(trimming.words)" }
+    var redisCommand: CommandText { "XTRIM \(key: key) \(trimming.commandWords)" }
 }
 
 /// What `MAXLEN` and `MINID` remove.
@@ -59,7 +59,7 @@ struct StreamTrimming: Equatable {
     var policy: StreamReferences.Policy = .keep
 
     /// Sets the policy that the request named. As in Redis, only `KEEPREF` trims by blocks.
-    mutating func follow(_ named: StreamReferences.Policy?) {
+    mutating func setPolicy(_ named: StreamReferences.Policy?) {
         guard let named, named != .keep, rule != .keepAll else { return }
         policy = named
         trimsWholeBlocks = false
@@ -91,7 +91,7 @@ struct StreamTrimming: Equatable {
         case .keepAll: return true
         case .length(let length):
             let excess = Int(clamping: stream.header.count.reduced(by: length))
-            (range, countMax) = (StreamSubkey.entries, wholeBlocks(min(excess, allowed), of: stream.header))
+            (range, countMax) = (StreamSubkey.entries, roundedToBlocks(min(excess, allowed), of: stream.header))
         case .before(let id):
             guard let last = id.previous else { return true }
             range = StreamSubkey.entries(.zero, last)
@@ -101,7 +101,7 @@ struct StreamTrimming: Equatable {
         guard policy == .keep else { return try trim(&stream, upTo: countMax, in: range, hasAdded: hasAdded, &progress, &rows) }
         let least = trimsWholeBlocks ? Int(Self.entriesPerBlock) : 1
         let (oldest, isLast) = try progress.removals(in: range, of: stream.header, rows, limit: countMax, atLeast: least)
-        let count = wholeBlocks(oldest.count, of: stream.header)
+        let count = roundedToBlocks(oldest.count, of: stream.header)
         for entry in oldest.prefix(count) { try stream.remove(entry, from: &rows) }
         stream.header.count -= UInt64(count)
         progress.count += count
@@ -115,16 +115,16 @@ struct StreamTrimming: Equatable {
     ) throws -> Bool {
         let header = stream.header
         let references = try StreamReferences(policy, of: header, in: rows)
-        let passesOver = !hasAdded || header.streamState.addedCount.isMultiple(of: fullScanInterval(references))
+        let passesOver = !hasAdded || header.streamState.entriesAdded.isMultiple(of: fullScanInterval(references))
         var oldest: [(id: StreamID, entry: ElementRemoval)] = []
         let isLast: Bool = try progress.scan(range, of: header, in: rows, work: Work.write + references.work) { entry in
             let id = entry.streamID
             let isRemoved = try references.allowsRemoval(of: id, from: header, in: rows)
             if isRemoved { oldest.append((id, ElementRemoval(entry))) }
-            return (isRemoved || passesOver) && oldest.count < countMax && id < references.lastRemovable
+            return (isRemoved || passesOver) && oldest.count < countMax && id < references.lastRemovableID
         }
         for (id, entry) in oldest {
-            try references.release(id, of: &stream, in: &rows)
+            try references.removeReferences(id, of: &stream, in: &rows)
             try stream.remove(entry, from: &rows)
         }
         stream.header.count -= UInt64(oldest.count)
@@ -140,13 +140,13 @@ struct StreamTrimming: Equatable {
     }
 
     /// With `trimsWholeBlocks`, rounds a number of oldest entries down to a block boundary.
-    private func wholeBlocks(_ count: Int, of stream: Collection) -> Int {
+    private func roundedToBlocks(_ count: Int, of stream: Collection) -> Int {
         guard trimsWholeBlocks else { return count }
-        let earlierCount = stream.streamState.addedCount.reduced(by: stream.count)
+        let earlierCount = stream.streamState.entriesAdded.reduced(by: stream.count)
         return max(0, count - Int((earlierCount &+ UInt64(count)) % UInt64(Self.entriesPerBlock)))
     }
 
-    var words: CommandText { "\(ruleWords) \(policy.words)" }
+    var commandWords: CommandText { "\(ruleWords) \(policy.commandWords)" }
 
     private var ruleWords: CommandText {
         let isApproximate = trimsWholeBlocks || limit != 0
@@ -172,11 +172,11 @@ extension StreamTrimming {
         trimsWholeBlocks = isApproximate && rule != .length(0)
         // Use Redis's default limit, which keeps each command short.
         limit = isApproximate ? 100 * Self.entriesPerBlock : 0
-        try takeLimit(from: &options)
+        try parseLimit(from: &options)
     }
 
     /// Parses `LIMIT count` if it comes next. It may follow either the threshold or the policy.
-    mutating func takeLimit(from options: inout CommandOptions) throws(RequestError) {
+    mutating func parseLimit(from options: inout CommandOptions) throws(RequestError) {
         guard options.take("LIMIT", operands: 1) else { return }
         guard limit > 0 else { throw RequestError("ERR syntax error, LIMIT cannot be used without the special ~ option") }
         limit = try options.integer(from: 0, else: "ERR The LIMIT argument must be >= 0.")

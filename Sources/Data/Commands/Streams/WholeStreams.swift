@@ -24,7 +24,7 @@ extension ReadableRows {
         _ stream: Collection, countMax: Int = .max, bytesMax: Int = .max, _ rules: EntryRules, budget: AnswerBudget = .unlimited
     ) throws -> WholeStream? {
         let state = stream.streamState
-        var whole = WholeStream(last: state.last, removed: state.removed, addedCount: state.addedCount)
+        var whole = WholeStream(last: state.last, maxDeletedID: state.maxDeletedID, entriesAdded: state.entriesAdded)
         var byteCount = 0
         var budget = budget
         whole.groups = try groups(of: stream, budget: budget).map { name, group in
@@ -37,10 +37,12 @@ extension ReadableRows {
                     return pending.count < countMax && byteCount <= bytesMax
                 }
                 return WholeStream.Consumer(
-                    name: consumer, seenAt: state.seenAt, activeAt: state.activeAt, pendingCount: state.pendingCount, pending: pending)
+                    name: consumer, lastSeenAt: state.lastSeenAt, lastActiveAt: state.lastActiveAt, pendingCount: state.pendingCount,
+                    pending: pending)
             }
             return WholeStream.Group(
-                name: name, last: group.last, readCount: group.readCount, lag: try lag(of: group, in: stream, rules), consumers: consumers)
+                name: name, last: group.last, entriesRead: group.entriesRead, lag: try lag(of: group, in: stream, rules),
+                consumers: consumers)
         }
         return byteCount <= bytesMax ? whole : nil
     }
@@ -51,25 +53,26 @@ extension Rows {
     mutating func storeStream(_ whole: WholeStream, at key: Key, slot: UInt64) throws {
         var stream = try OpenCollection(replacing: key, .stream, in: &self)
         stream.header.count = UInt64(whole.entries.count)
-        stream.header.streamState = StreamState(last: whole.last, addedCount: whole.addedCount, removed: whole.removed, groupCount: 0)
+        stream.header.streamState = StreamState(
+            last: whole.last, entriesAdded: whole.entriesAdded, maxDeletedID: whole.maxDeletedID, groupCount: 0)
         for entry in whole.entries {
             try stream.put(StreamFields.bytes(entry.fields), at: StreamSubkey.entry(entry.id), insteadOf: nil, in: &self)
         }
         try addGroups(whole.groups, to: &stream)
-        stream.touch()
-        try stream.finish(in: &self, expiry: .never, slot: slot)
+        stream.markChanged()
+        try stream.writeHeader(in: &self, expiry: .never, slot: slot)
     }
 
     mutating func addGroups(_ groups: [WholeStream.Group], to stream: inout OpenCollection) throws {
         for group in groups {
-            var open = OpenGroup(adding: group.name, StreamGroup(last: group.last, readCount: group.readCount), to: stream)
+            var open = OpenGroup(adding: group.name, StreamGroup(last: group.last, entriesRead: group.entriesRead), to: stream)
             for consumer in group.consumers {
                 for delivery in consumer.pending {
                     try open.addPending(
                         delivery.id, StreamDelivery(time: delivery.time, count: delivery.count, consumer: consumer.name), in: &self)
                 }
                 let state = StreamConsumer(
-                    seenAt: consumer.seenAt, activeAt: consumer.activeAt, pendingCount: UInt64(consumer.pending.count))
+                    lastSeenAt: consumer.lastSeenAt, lastActiveAt: consumer.lastActiveAt, pendingCount: UInt64(consumer.pending.count))
                 try open.changeConsumer(consumer.name, in: &self) { $0 = state }
                 open.state.pendingCount += state.pendingCount
             }

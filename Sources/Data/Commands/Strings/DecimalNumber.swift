@@ -6,22 +6,22 @@ struct DecimalNumber: Hashable, Sendable {
     /// Longer input is rejected, as in Redis.
     private static let textBytesMax = 5_119
     /// The range of decimal exponents, roughly that of a `long double`.
-    private static let powerMax = 4_932
-    private static let powerMin = -4_950
+    private static let exponentMax = 4_932
+    private static let exponentMin = -4_950
     private static let decimalsMax = 17
 
     /// The digits, most significant first, without leading zeros. Empty for 0.
     private let digits: [UInt8]
     /// The power of ten of the last digit.
-    private let power: Int
+    private let powerOfTen: Int
     private let isNegative: Bool
     let isInfinite: Bool
 
-    static let zero = DecimalNumber(digits: [], power: 0, isNegative: false)
+    static let zero = DecimalNumber(digits: [], powerOfTen: 0, isNegative: false)
 
-    private init(digits: [UInt8], power: Int, isNegative: Bool, isInfinite: Bool = false) {
+    private init(digits: [UInt8], powerOfTen: Int, isNegative: Bool, isInfinite: Bool = false) {
         self.digits = [UInt8](digits.drop { $0 == 0 })
-        self.power = power
+        self.powerOfTen = powerOfTen
         self.isNegative = isNegative
         self.isInfinite = isInfinite
     }
@@ -33,25 +33,25 @@ struct DecimalNumber: Hashable, Sendable {
         let isNegative = rest.first == UInt8(ascii: "-")
         if isNegative || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
         if Self.isInfinity(rest) {
-            self.init(digits: [], power: 0, isNegative: isNegative, isInfinite: true)
+            self.init(digits: [], powerOfTen: 0, isNegative: isNegative, isInfinite: true)
             return
         }
-        var digits = Self.takeDigits(&rest)
-        var power = 0
+        var digits = Self.parseDigits(&rest)
+        var powerOfTen = 0
         if rest.first == UInt8(ascii: ".") {
             rest.removeFirst()
-            let decimals = Self.takeDigits(&rest)
+            let decimals = Self.parseDigits(&rest)
             digits += decimals
-            power = -decimals.count
+            powerOfTen = -decimals.count
         }
         guard !digits.isEmpty else { return nil }
         if let letter = rest.first {
             rest.removeFirst()
             guard letter | 0x20 == UInt8(ascii: "e"), let exponent = Self.exponent(rest) else { return nil }
-            power += exponent
+            powerOfTen += exponent
         }
-        self.init(digits: digits, power: power, isNegative: isNegative)
-        guard self.digits.isEmpty || Self.powerMin + 1...Self.powerMax ~= power + self.digits.count else { return nil }
+        self.init(digits: digits, powerOfTen: powerOfTen, isNegative: isNegative)
+        guard self.digits.isEmpty || Self.exponentMin + 1...Self.exponentMax ~= powerOfTen + self.digits.count else { return nil }
     }
 
     private static func isInfinity(_ text: ArraySlice<UInt8>) -> Bool {
@@ -59,7 +59,7 @@ struct DecimalNumber: Hashable, Sendable {
         return letters == Array("inf".utf8) || letters == Array("infinity".utf8)
     }
 
-    private static func takeDigits(_ text: inout ArraySlice<UInt8>) -> [UInt8] {
+    private static func parseDigits(_ text: inout ArraySlice<UInt8>) -> [UInt8] {
         let digits = text.prefix { UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 }
         text = text[digits.endIndex...]
         return digits.map { $0 - UInt8(ascii: "0") }
@@ -70,7 +70,7 @@ struct DecimalNumber: Hashable, Sendable {
         var rest = text
         let isNegative = rest.first == UInt8(ascii: "-")
         if isNegative || rest.first == UInt8(ascii: "+") { rest.removeFirst() }
-        let digits = takeDigits(&rest)
+        let digits = parseDigits(&rest)
         guard !digits.isEmpty, rest.isEmpty else { return nil }
         let size = digits.reduce(0) { min($0 * 10 + Int($1), 1_000_000) }
         return isNegative ? -size : size
@@ -81,23 +81,23 @@ struct DecimalNumber: Hashable, Sendable {
         guard !left.isInfinite, !right.isInfinite else { return nil }
         if left.digits.isEmpty { return right }
         if right.digits.isEmpty { return left }
-        let power = min(left.power, right.power)
-        let one = left.digits(downTo: power)
-        let other = right.digits(downTo: power)
+        let powerOfTen = min(left.powerOfTen, right.powerOfTen)
+        let one = left.digits(downTo: powerOfTen)
+        let other = right.digits(downTo: powerOfTen)
         let sum: DecimalNumber
         if left.isNegative == right.isNegative {
-            sum = DecimalNumber(digits: added(one, other), power: power, isNegative: left.isNegative)
+            sum = DecimalNumber(digits: addDigits(one, other), powerOfTen: powerOfTen, isNegative: left.isNegative)
         } else if one.count != other.count ? one.count > other.count : !one.lexicographicallyPrecedes(other) {
-            sum = DecimalNumber(digits: subtracted(one, other), power: power, isNegative: left.isNegative)
+            sum = DecimalNumber(digits: subtractDigits(one, other), powerOfTen: powerOfTen, isNegative: left.isNegative)
         } else {
-            sum = DecimalNumber(digits: subtracted(other, one), power: power, isNegative: right.isNegative)
+            sum = DecimalNumber(digits: subtractDigits(other, one), powerOfTen: powerOfTen, isNegative: right.isNegative)
         }
-        return sum.digits.count + power <= powerMax ? sum : nil
+        return sum.digits.count + powerOfTen <= exponentMax ? sum : nil
     }
 
-    private func digits(downTo lowest: Int) -> [UInt8] { digits + repeatElement(0, count: power - lowest) }
+    private func digits(downTo lowest: Int) -> [UInt8] { digits + repeatElement(0, count: powerOfTen - lowest) }
 
-    private static func added(_ one: [UInt8], _ other: [UInt8]) -> [UInt8] {
+    private static func addDigits(_ one: [UInt8], _ other: [UInt8]) -> [UInt8] {
         var (longer, shorter) = one.count >= other.count ? (one, other) : (other, one)
         longer.insert(0, at: 0)
         shorter.insert(contentsOf: repeatElement(0, count: longer.count - shorter.count), at: 0)
@@ -111,7 +111,7 @@ struct DecimalNumber: Hashable, Sendable {
     }
 
     /// Returns the digits of `one` - `other`. Requires `one` >= `other`.
-    private static func subtracted(_ one: [UInt8], _ other: [UInt8]) -> [UInt8] {
+    private static func subtractDigits(_ one: [UInt8], _ other: [UInt8]) -> [UInt8] {
         var rest = one
         let shift = one.count - other.count
         var borrow: UInt8 = 0
@@ -127,8 +127,8 @@ struct DecimalNumber: Hashable, Sendable {
     var text: [UInt8] {
         let rounded = self.rounded
         guard !rounded.digits.isEmpty else { return [UInt8(ascii: "0")] }
-        var digits = rounded.power > 0 ? rounded.digits(downTo: 0) : rounded.digits
-        let decimals = max(-rounded.power, 0)
+        var digits = rounded.powerOfTen > 0 ? rounded.digits(downTo: 0) : rounded.digits
+        let decimals = max(-rounded.powerOfTen, 0)
         // Pad with zeros, so that there is a digit before the point.
         if digits.count <= decimals { digits.insert(contentsOf: repeatElement(0, count: decimals + 1 - digits.count), at: 0) }
         var text = digits.map { $0 + UInt8(ascii: "0") }
@@ -141,14 +141,14 @@ struct DecimalNumber: Hashable, Sendable {
     }
 
     private var rounded: DecimalNumber {
-        let dropped = -Self.decimalsMax - power
+        let dropped = -Self.decimalsMax - powerOfTen
         guard dropped > 0 else { return self }
         guard dropped <= digits.count else { return .zero }
         var kept = Array(digits.dropLast(dropped))
         let rest = digits.suffix(dropped)
         let isOdd = (kept.last ?? 0) % 2 == 1
         let isHalf = rest.first == 5 && rest.dropFirst().allSatisfy { $0 == 0 }
-        if isHalf ? isOdd : rest[rest.startIndex] >= 5 { kept = Self.added(kept, [1]) }
-        return DecimalNumber(digits: kept, power: -Self.decimalsMax, isNegative: isNegative)
+        if isHalf ? isOdd : rest[rest.startIndex] >= 5 { kept = Self.addDigits(kept, [1]) }
+        return DecimalNumber(digits: kept, powerOfTen: -Self.decimalsMax, isNegative: isNegative)
     }
 }

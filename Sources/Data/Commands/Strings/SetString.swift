@@ -69,12 +69,12 @@ package struct SetString: WriteOperation {
             "getset", arity: 3, .fastWrite, keys: .readsAndUpdates, .string, since: "1.0.0",
             "Returns the previous value of a key after setting it to a new value."
         ) { .write(SetString(key: try $0.key(1), value: try $0.value(2), returnsPrevious: true), previousValueForm) },
-        expiring("setex", .seconds, since: "2.0.0", "Sets the value of a key, which expires after so many seconds."),
-        expiring("psetex", .milliseconds, since: "2.6.0", "Sets the value of a key, which expires after so many milliseconds."),
+        setWithTTLCommand("setex", .seconds, since: "2.0.0", "Sets the value of a key, which expires after so many seconds."),
+        setWithTTLCommand("psetex", .milliseconds, since: "2.6.0", "Sets the value of a key, which expires after so many milliseconds."),
     ]
 
     /// `SETEX key seconds value`
-    private static func expiring(_ name: String, _ unit: TimeUnit, since: String, _ summary: String) -> DataCommand {
+    private static func setWithTTLCommand(_ name: String, _ unit: TimeUnit, since: String, _ summary: String) -> DataCommand {
         DataCommand(name, arity: 4, .slowWrite, keys: .one(.overwrite, .update), .string, since: since, summary) {
             let timeToLive = try $0.positiveTimeToLive(2, unit)
             return .write(SetString(key: try $0.key(1), value: try $0.value(3), timeToLive: timeToLive), .okOrNull)
@@ -229,7 +229,7 @@ package struct SetString: WriteOperation {
             case .ifPresent: "XX"
             case .ifEqual(let expected): "IFEQ \(expected)"
             }
-        return "SET \(key: key) \(value) \(only) \("GET", if: returnsPrevious) \((timeToLive ?? .unlimited).words())"
+        return "SET \(key: key) \(value) \(only) \("GET", if: returnsPrevious) \((timeToLive ?? .unlimited).commandWords())"
     }
 }
 

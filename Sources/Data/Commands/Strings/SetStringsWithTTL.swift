@@ -22,7 +22,7 @@ enum ExistenceCondition: UInt8 {
         try self == .always || items.allSatisfy { try exists($0) == (self == .ifAllExist) }
     }
 
-    var words: CommandText { self == .always ? "" : self == .ifNoneExists ? "NX" : "XX" }
+    var commandWords: CommandText { self == .always ? "" : self == .ifNoneExists ? "NX" : "XX" }
 }
 
 /// Sets all pairs with one TTL, or none of them.
@@ -64,7 +64,9 @@ struct SetStringsWithTTL: WriteOperation {
         return set.keepingCollectionTTL ?? set
     }
 
-    var redisCommand: CommandText { "MSETEX \(pairs.count) \(each: pairs, \.words) \(condition.words) \(timeToLive.words())" }
+    var redisCommand: CommandText {
+        "MSETEX \(pairs.count) \(each: pairs, \.commandWords) \(condition.commandWords) \(timeToLive.commandWords())"
+    }
 }
 
 extension SetStringsWithTTL: SlicedWrite {
@@ -72,11 +74,11 @@ extension SetStringsWithTTL: SlicedWrite {
         get { pairs }
         set { pairs = newValue }
     }
-    var itemWork: Int { Work.lookUp + Work.write }
+    var workPerItem: Int { Work.lookUp + Work.write }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let always = SetStringsWithTTL(pairs: pairs, timeToLive: timeToLive)
-        return try proceedInSlices(&progress, on: &rows, in: context, of: always) { slice, _, rows in
+        return try applyNextSlice(&progress, on: &rows, in: context, of: always) { slice, _, rows in
             try slice.conditionHolds(in: rows) ? nil : .set(isApplied: false, previous: nil)
         }
     }

@@ -80,7 +80,7 @@ struct GetRange: ReadOperation {
 
 /// Finds the longest common subsequence of two values.
 struct CompareStrings: ReadOperation {
-    enum Wanted: UInt8 {
+    enum ResultKind: UInt8 {
         case text = 0
         case length = 1
         /// The total length, and then each match's first and last position in both values, from the last match to the first.
@@ -89,9 +89,9 @@ struct CompareStrings: ReadOperation {
 
     var key: Key = []
     var other: Key = []
-    var wanted: Wanted = .text
+    var resultKind: ResultKind = .text
     /// Shorter matches are left out.
-    var lengthMin: Int64 = 0
+    var matchLengthMin: Int64 = 0
 
     static let commands: [DataCommand] = .single(
         "lcs", arity: -3, [.readonly], keys: .run(1, 2, [.readOnly, .access]), .string, since: "7.0.0", complexity: "O(N*M)",
@@ -103,25 +103,25 @@ struct CompareStrings: ReadOperation {
         var isLength = false
         var isMatches = false
         var withLengths = false
-        var lengthMin = Int64(0)
+        var matchLengthMin = Int64(0)
         var options = request.options(from: 3)
         while let word = options.word() {
             switch word {
             case "LEN": isLength = true
             case "IDX": isMatches = true
             case "WITHMATCHLEN": withLengths = true
-            case "MINMATCHLEN": lengthMin = try options.integer()
+            case "MINMATCHLEN": matchLengthMin = try options.integer()
             default: throw .syntax
             }
         }
         guard !isLength || !isMatches else { throw RequestError("ERR If you want both the length and indexes, please just use IDX.") }
         let key = try request.key(1)
         let other = try request.key(2)
-        let wanted: Wanted = isMatches ? .matches : isLength ? .length : .text
+        let resultKind: ResultKind = isMatches ? .matches : isLength ? .length : .text
         let form = isMatches ? matches(withLengths) : isLength ? .integer : .valueOrEmpty
         return .read(
-            Self(key: key, other: other, wanted: wanted, lengthMin: isMatches ? lengthMin : 0),
-            form.explaining(.wrongKind, as: "ERR The specified keys must contain string values"))
+            Self(key: key, other: other, resultKind: resultKind, matchLengthMin: isMatches ? matchLengthMin : 0),
+            form.withErrorText(.wrongKind, as: "ERR The specified keys must contain string values"))
     }
 
     private static func matches(_ withLengths: Bool) -> ReplyForm {
@@ -145,19 +145,19 @@ struct CompareStrings: ReadOperation {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
         coder.key(&other, .read)
-        coder.choice(&wanted)
-        if wanted == .matches { coder.number(&lengthMin) }
+        coder.choice(&resultKind)
+        if resultKind == .matches { coder.number(&matchLengthMin) }
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let common = CommonSubsequence(try rows.value(of: key) ?? [], try rows.value(of: other) ?? []) else {
             return .failed(.comparisonTooLarge)
         }
-        switch wanted {
+        switch resultKind {
         case .text: return .value(common.text)
         case .length: return .integer(Int64(common.length))
         case .matches:
-            let matches = common.matches.filter { $0.one.count >= lengthMin }
+            let matches = common.matches.filter { $0.one.count >= matchLengthMin }
             let positions = matches.flatMap { [$0.one.lowerBound, $0.one.upperBound, $0.other.lowerBound, $0.other.upperBound] }
             return .integers([Int64(common.length)] + positions.map { Int64($0) })
         }

@@ -17,7 +17,7 @@ package struct SetStrings: WriteOperation {
             coder.string(&value)
         }
 
-        var words: CommandText { "\(key: key) \(value)" }
+        var commandWords: CommandText { "\(key: key) \(value)" }
     }
 
     package var pairs: [Pair]
@@ -53,19 +53,19 @@ package struct SetStrings: WriteOperation {
     package mutating func operands(_ coder: inout OperandCoder) { coder.each(&pairs, Pair()) { $1.operands(&$0) } }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        if let refusal: Outcome = try refusal(by: rows) { return refusal }
+        if let outcomeIfConditionFails: Outcome = try outcomeIfConditionFails(by: rows) { return outcomeIfConditionFails }
         for pair in pairs { try rows.put(pair.key, pair.value, slot: context.slot) }
         return onlyIfAbsent ? .set(isApplied: true, previous: nil) : .done
     }
 
-    private func refusal(by rows: some ReadableRows) throws -> Outcome? {
+    private func outcomeIfConditionFails(by rows: some ReadableRows) throws -> Outcome? {
         try onlyIfAbsent && pairs.contains { try rows.state(of: $0.key) != nil } ? .set(isApplied: false, previous: nil) : nil
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     package func text(_ quoted: Quoting) -> String { (onlyIfAbsent ? "MSETNX " : "MSET ") + quoted(pairs.map(\.key)) }
 
-    package var redisCommand: CommandText { "\(onlyIfAbsent ? "MSETNX" : "MSET") \(each: pairs, \.words)" }
+    package var redisCommand: CommandText { "\(onlyIfAbsent ? "MSETNX" : "MSET") \(each: pairs, \.commandWords)" }
 }
 
 /// Appends to a value. Returns the new length.
@@ -219,12 +219,12 @@ extension SetStrings: SlicedWrite {
         get { pairs }
         set { pairs = newValue }
     }
-    var itemWork: Int { Work.lookUp + Work.write }
+    var workPerItem: Int { Work.lookUp + Work.write }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        guard onlyIfAbsent else { return try proceedInSlices(&progress, on: &rows, in: context) }
-        let outcome: Outcome? = try proceedInSlices(&progress, on: &rows, in: context, of: SetStrings(pairs: pairs)) { slice, _, rows in
-            try slice.refusal(by: rows)
+        guard onlyIfAbsent else { return try applyNextSlice(&progress, on: &rows, in: context) }
+        let outcome: Outcome? = try applyNextSlice(&progress, on: &rows, in: context, of: SetStrings(pairs: pairs)) { slice, _, rows in
+            try slice.outcomeIfConditionFails(by: rows)
         }
         return outcome == .done ? .set(isApplied: true, previous: nil) : outcome
     }

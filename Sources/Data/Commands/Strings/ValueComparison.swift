@@ -29,7 +29,7 @@ struct ValueComparison: Equatable {
         }
     }
 
-    var words: CommandText {
+    var commandWords: CommandText {
         switch kind {
         case .differs: "IFNE \(operand)"
         case .digestEquals: "IFDEQ \(operand)"
@@ -84,7 +84,7 @@ struct CompareAndSet: WriteOperation {
 
     var code: OperationCode { .collection(144, level: 4) }
 
-    private var plain: SetString { SetString(key: key, value: value, timeToLive: timeToLive) }
+    private var unconditionalSet: SetString { SetString(key: key, value: value, timeToLive: timeToLive) }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, returnsPrevious ? .readWrite : .write)
@@ -97,14 +97,16 @@ struct CompareAndSet: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let previous = try rows.value(of: key)
         let holds = comparison.holds(for: previous)
-        if holds { _ = try plain.apply(to: &rows, in: context) }
+        if holds { _ = try unconditionalSet.apply(to: &rows, in: context) }
         return .set(isApplied: holds, previous: returnsPrevious ? previous : nil)
     }
 
-    func events(for key: Key) -> [KeyEvent] { plain.events(for: key) }
-    func events(forRemoved key: Key) -> [KeyEvent] { plain.events(forRemoved: key) }
+    func events(for key: Key) -> [KeyEvent] { unconditionalSet.events(for: key) }
+    func events(forRemoved key: Key) -> [KeyEvent] { unconditionalSet.events(forRemoved: key) }
 
-    var redisCommand: CommandText { "SET \(key: key) \(value) \(comparison.words) \("GET", if: returnsPrevious) \(timeToLive.words())" }
+    var redisCommand: CommandText {
+        "SET \(key: key) \(value) \(comparison.commandWords) \("GET", if: returnsPrevious) \(timeToLive.commandWords())"
+    }
 }
 
 /// Deletes a string if a `ValueComparison` holds. Returns 1 if it did.
@@ -116,7 +118,7 @@ struct CompareAndDelete: WriteOperation {
         "delex", arity: -2, .fastRemoval, keys: .deletes, .string, since: "8.4.0", "Deletes a key if its value meets a condition."
     ) { try parse($0) }
 
-    private static let form = ReplyForm.integer.explaining(
+    private static let form = ReplyForm.integer.withErrorText(
         .wrongKind, as: "ERR Key should be of string type if conditions are specified")
 
     /// `DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]`
@@ -149,5 +151,5 @@ struct CompareAndDelete: WriteOperation {
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     func events(forRemoved key: Key) -> [KeyEvent] { [.del] }
 
-    var redisCommand: CommandText { "DELEX \(key: key) \(comparison.words)" }
+    var redisCommand: CommandText { "DELEX \(key: key) \(comparison.commandWords)" }
 }

@@ -18,13 +18,13 @@ struct DeferredCommand: Sendable {
         self.readWriteSet = readWriteSet ?? ReadWriteSet(.mutation(command.mutation))
         self.checksum = checksum ?? Checksum.of(command.bytes)
         if let flushed = flushedRows { self.readWriteSet = ReadWriteSet(deletingRowsOf: flushed.database) }
-        if sharedWrites != nil { narrow(to: progress) }
+        if sharedWrites != nil { updateSharedProgress(to: progress) }
     }
 
     var sharedWrites: SharedWrites? { if case .shared(let shared) = command.mutation { shared } else { nil } }
 
     /// Updates the progress of a shared entry, and keeps only the locks of the writes that still wait.
-    mutating func narrow(to next: CommandProgress) {
+    mutating func updateSharedProgress(to next: CommandProgress) {
         progress = next
         let waiting = zip(sharedWrites?.keys ?? [], next.outcomes).filter { $1 == .failed(.deferred) }
         readWriteSet = ReadWriteSet(waiting.map(\.0), isExclusive: true)
@@ -36,33 +36,33 @@ struct DeferredCommand: Sendable {
         for (index, key) in (sharedWrites?.keys ?? []).enumerated() where next.outcomes[index] == .failed(.deferred) {
             if !kept.contains(key) { next.outcomes[index] = .failed(.conflict) }
         }
-        narrow(to: next)
+        updateSharedProgress(to: next)
     }
 
     /// The outcome for the client: `ending`, or for a shared entry the outcomes of its writes.
     func outcome(endingWith ending: Outcome) -> Outcome { sharedWrites == nil ? ending : .transaction(progress.outcomes) }
 
     /// The database being flushed, if the command is running and a flush is all that it has left to do.
-    private var finalFlush: Database? {
-        guard progress.lastStep != 0 else { return nil }
+    private var databaseOfFinalFlush: Database? {
+        guard progress.lastStepSlot != 0 else { return nil }
         switch command.mutation {
         case .write(let write): return (write.operation as? Flush)?.database
-        case .transaction(let transaction) where progress.doneCount == transaction.commands.count - 1:
-            return (transaction.commands[progress.doneCount].operation as? Flush)?.database
+        case .transaction(let transaction) where progress.completedCommandCount == transaction.commands.count - 1:
+            return (transaction.commands[progress.completedCommandCount].operation as? Flush)?.database
         default: return nil
         }
     }
 
     /// The rows that a flush still has to delete after `unlockFlush`.
     var flushedRows: (database: Database, lastID: UInt64)? {
-        finalFlush.flatMap { database in Flush.lastRow(in: progress.write).map { (database, $0) } }
+        databaseOfFinalFlush.flatMap { database in Flush.lastRowID(in: progress.write).map { (database, $0) } }
     }
 
     /// Makes a flush take effect immediately on the rows up to `lastID`, and releases its lock. Returns false unless the command is a flush
     /// that held its lock.
     mutating func unlockFlush(lastID: UInt64) -> Bool {
-        guard let database = finalFlush, flushedRows == nil else { return false }
-        Flush.setLastRow(lastID, in: &progress.write)
+        guard let database = databaseOfFinalFlush, flushedRows == nil else { return false }
+        Flush.setLastRowID(lastID, in: &progress.write)
         readWriteSet = ReadWriteSet(deletingRowsOf: database)
         return true
     }
@@ -72,7 +72,7 @@ struct DeferredCommand: Sendable {
     var isClockReset: Bool { if case .resetClock = command.mutation { true } else { false } }
 
     /// The key of a command that only adds elements.
-    var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
+    var keyOnlyAddedTo: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
 
     /// Whether the command may create or delete keys between steps. Others create their key in the first or last step, and keep it.
     var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { readWriteSet.writesSeveralKeys } }
@@ -83,29 +83,29 @@ struct CommandProgress: Hashable, Sendable {
     /// The log's time at the command's slot. All of its steps run at this time.
     var time: UInt64
     /// The slot of the latest step, or 0 while the command waits for earlier ones.
-    var lastStep: UInt64 = 0
+    var lastStepSlot: UInt64 = 0
     /// The number of a transaction's commands that are done. `outcomes` has their results, unless the transaction carries a script's reply.
-    var doneCount: Int = 0
+    var completedCommandCount: Int = 0
     var outcomes: [Outcome] = []
     var write = WriteProgress(workLeft: 0)
 }
 
-/// The byte form: the last step u64, big-endian; the time u64; `doneCount` as a varint; the outcomes; the write's progress.
+/// The byte form: the last step u64, big-endian; the time u64; `completedCommandCount` as a varint; the outcomes; the write's progress.
 extension CommandProgress: ByteForm {
     var byteCount: Int { write.byteCount + 16 * outcomes.count + 32 }
 
     func write(to writer: inout ByteWriter) {
-        writer.writeBigEndian(lastStep)
+        writer.writeBigEndian(lastStepSlot)
         writer.write(time)
-        writer.writeVarint(UInt64(doneCount))
+        writer.writeVarint(UInt64(completedCommandCount))
         writer.write(list: outcomes) { $1.write(to: &$0) }
         write.write(to: &writer)
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {
-        lastStep = try reader.readBigEndian()
+        lastStepSlot = try reader.readBigEndian()
         time = try reader.read()
-        doneCount = Int(clamping: try reader.readVarint())
+        completedCommandCount = Int(clamping: try reader.readVarint())
         outcomes = try reader.readList(Outcome.init(from:))
         write = try WriteProgress(from: &reader)
     }

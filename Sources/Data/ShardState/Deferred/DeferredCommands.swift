@@ -10,17 +10,17 @@ package import DecreeRows
 package struct DeferredCommands: Sendable {
     /// A row of the SQL table `deferred`.
     package struct Record: Sendable {
-        /// Four times the command's slot, plus its `Part`.
+        /// Four times the command's slot, plus its `RecordType`.
         package let id: UInt64
         /// Nil if the row was deleted.
         package let bytes: Bytes?
     }
 
-    private enum Part: UInt64 { case command, progress, outcome, ofShard }
+    private enum RecordType: UInt64 { case command, progress, outcome, shardWide }
 
-    /// The ids of the two records that belong to the whole shard (`ofShard`), and not to one command.
-    private static let clockOffsetID: UInt64 = 3
-    private static let longArrivalsID: UInt64 = 7
+    /// The ids of the two records that belong to the whole shard (`shardWide`), and not to one command.
+    private static let clockOffsetRecordID: UInt64 = 3
+    private static let rateLimiterRecordID: UInt64 = 7
 
     /// The maximum number of deferred commands. It is more than the gateways of eight nodes admit.
     private static let countMax: Int = 49_152
@@ -34,11 +34,11 @@ package struct DeferredCommands: Sendable {
     /// The waiting commands that locks block. Derived from `waiting` and the locks, so the table does not store it.
     private var lockWaiters = LockWaiters()
     private var byteCount: Int = 0
-    /// Whether a waiting command may be able to start. While it is false, `beginWaiting` skips its scan.
+    /// Whether a waiting command may be able to start. While it is false, `startWaitingCommands` skips its scan.
     private var mayStartWaiting: Bool = false
     var outcomes = DeferredOutcomes()
     /// Limits the work of long commands that arrive in a burst. Nil unless one arrived recently.
-    var longArrivals: LongArrivals?
+    var longCommandRateLimiter: LongCommandRateLimiter?
     /// The shard's parts of cross-shard transactions. Commands wait for their locks as they do for running commands.
     package internal(set) var parts = TransactionParts()
     /// The sum of all finished clock resets.
@@ -47,7 +47,7 @@ package struct DeferredCommands: Sendable {
     package init() {}
 
     package var isIdle: Bool { running.isEmpty && waiting.isEmpty && parts.locks.isEmpty }
-    package var wantsStep: Bool { !running.isEmpty || mayStartWaiting && !waiting.isEmpty }
+    package var needsStep: Bool { !running.isEmpty || mayStartWaiting && !waiting.isEmpty }
     /// The slots of the commands that run or wait, and of the prepares that have no decision yet.
     package var unfinishedSlots: [UInt64] {
         (running + waiting).map(\.slot) + parts.all.filter { $0.open.state == .prepared }.map(\.open.slot)
@@ -90,7 +90,7 @@ package struct DeferredCommands: Sendable {
     /// Records a finished reset. The commands that waited for it start at the new `time`.
     mutating func clockWasReset(by milliseconds: UInt64, to time: UInt64) {
         clockOffset = ClockOffset(milliseconds: clockOffset.milliseconds + milliseconds)
-        unlocked(at: time)
+        locksWereReleased(at: time)
     }
 
     // MARK: Locks
@@ -99,8 +99,8 @@ package struct DeferredCommands: Sendable {
         running.contains { isConcerned($0.readWriteSet) } || isConcerned(waitingKeys)
     }
 
-    package func overlap(_ readWriteSet: ReadWriteSet) -> Bool {
-        contains(where: readWriteSet.overlaps) || parts.locks.overlap(readWriteSet)
+    package func overlaps(_ readWriteSet: ReadWriteSet) -> Bool {
+        contains(where: readWriteSet.overlaps) || parts.locks.overlaps(readWriteSet)
     }
     func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } || parts.locks.use(range) }
     var isWholeDatabaseInUse: Bool { use(KeyBounds(lower: [], upper: [])) }
@@ -109,7 +109,7 @@ package struct DeferredCommands: Sendable {
 
     /// Whether a command on these keys would wait for a cross-shard transaction, directly or behind other commands.
     package func isBlockedByLocks(_ readWriteSet: ReadWriteSet) -> Bool {
-        parts.locks.overlap(readWriteSet) || lockWaiters.overlap(readWriteSet)
+        parts.locks.overlaps(readWriteSet) || lockWaiters.overlaps(readWriteSet)
     }
 
     package func waitsForLocks(_ id: CommandID) -> Bool { lockWaiters.contains(id) }
@@ -124,12 +124,12 @@ package struct DeferredCommands: Sendable {
 
     /// Whether a transaction that holds the locks `held` must wait before it uses the additional keys `needed`. It overtakes ordered
     /// commands that are waiting for it anyway. Otherwise a pipeline behind its lock could keep it from ever getting those keys.
-    func overlap(_ needed: ReadWriteSet, holding held: ReadWriteSet) -> Bool {
-        if parts.locks.overlap(needed) || running.contains(where: { $0.readWriteSet.overlaps(needed) }) { return true }
+    func overlaps(_ needed: ReadWriteSet, holding held: ReadWriteSet) -> Bool {
+        if parts.locks.overlaps(needed) || running.contains(where: { $0.readWriteSet.overlaps(needed) }) { return true }
         guard waitingKeys.overlaps(needed) else { return false }
         var behindHeld = LockWaiters()
         for next in waiting {
-            behindHeld.consider(next, isBlockedByLock: held.overlaps(next.readWriteSet))
+            behindHeld.addIfBlocked(next, isBlockedByLock: held.overlaps(next.readWriteSet))
             if next.readWriteSet.overlaps(needed), !(next.command.isOrdered && behindHeld.contains(next.command.id)) { return true }
         }
         return false
@@ -139,7 +139,9 @@ package struct DeferredCommands: Sendable {
     /// refused. If one write of an ordered entry waits for a transaction, all its writes wait.
     func blockers(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
         var blockers: [Key: CommandFailure] = [:]
-        for key in keys where use(key) { blockers[key] = parts.stall(ReadWriteSet([key], isExclusive: true)) ? .undecided : .deferred }
+        for key in keys where use(key) {
+            blockers[key] = parts.hasStalledLock(ReadWriteSet([key], isExclusive: true)) ? .undecided : .deferred
+        }
         guard isOrdered, !blockers.isEmpty, isBlockedByLocks(ReadWriteSet(keys.filter { blockers[$0] == .deferred }, isExclusive: true))
         else {
             return blockers
@@ -170,23 +172,23 @@ package struct DeferredCommands: Sendable {
         case .scan(_, _, _, _, let database?), .randomKey(_, let database): return mayChangeKeySet(of: database, wait)
         case .count: return mayChangeKeySet(of: .first, wait)
         case .databaseSizes, .keyCounts: return mayChangeKeySet(of: nil, wait)
-        case .read(let wait as AwaitElements) where wait.isHint: return false
+        case .read(let wait as AwaitElements) where wait.isLeadersOwnRequest: return false
         case .part, .script: return false
         default:
             let readWriteSet = ReadWriteSet(.query(query))
-            guard wait == .runningWriters else { return overlap(readWriteSet) }
-            return running.contains { $0.readWriteSet.overlaps(readWriteSet) } || parts.locks.overlap(readWriteSet)
+            guard wait == .runningWriters else { return overlaps(readWriteSet) }
+            return running.contains { $0.readWriteSet.overlaps(readWriteSet) } || parts.locks.overlaps(readWriteSet)
         }
     }
 
     /// Whether a blocked query would wait for a transaction whose decision is overdue.
-    package func stall(_ query: Query) -> Bool { parts.stall(ReadWriteSet(.query(query))) }
+    package func hasStalledLock(_ query: Query) -> Bool { parts.hasStalledLock(ReadWriteSet(.query(query))) }
 
     /// Whether a coordinator's read must be refused. Commands that wait for the coordinator's own locks do not block it.
     func lock(_ read: PartRead) -> Bool {
         guard !isIdle else { return false }
-        guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlap(read.readWriteSet) }
-        return overlap(read.readWriteSet.subtracting(held.locks), holding: held.locks)
+        guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlaps(read.readWriteSet) }
+        return overlaps(read.readWriteSet.subtracting(held.locks), holding: held.locks)
     }
 
     /// Whether a deferred command may change the database's set of keys. Cross-shard transactions are not checked here: the leader makes
@@ -195,20 +197,22 @@ package struct DeferredCommands: Sendable {
         guard !running.isEmpty else { return false }
         if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.readWriteSet.writes(in: database) } }
         // Ignore commands that only add to a key that is already growing. Otherwise a bulk load would block such reads until it ends.
-        let growing = Set(running.compactMap(\.grownKey))
-        return [running, waiting].joined().contains { $0.readWriteSet.writes(in: database) && $0.grownKey.map(growing.contains) != true }
+        let growing = Set(running.compactMap(\.keyOnlyAddedTo))
+        return [running, waiting].joined().contains {
+            $0.readWriteSet.writes(in: database) && $0.keyOnlyAddedTo.map(growing.contains) != true
+        }
     }
 
     // MARK: Scheduling
 
-    mutating func countLongArrival(at stamp: UInt64) {
-        if longArrivals == nil { longArrivals = LongArrivals(windowStart: stamp) }
-        longArrivals?.add()
+    mutating func recordLongCommand(at stamp: UInt64) {
+        if longCommandRateLimiter == nil { longCommandRateLimiter = LongCommandRateLimiter(windowStart: stamp) }
+        longCommandRateLimiter?.add()
     }
 
     mutating func add(_ command: DeferredCommand) {
         byteCount += command.command.byteCount
-        keep(command)
+        enqueue(command)
     }
 
     /// Adds a command that may start at the next step, without waiting for another one to finish.
@@ -217,8 +221,8 @@ package struct DeferredCommands: Sendable {
         mayStartWaiting = true
     }
 
-    private mutating func keep(_ command: DeferredCommand) {
-        guard command.progress.lastStep == 0 else { return running.append(command) }
+    private mutating func enqueue(_ command: DeferredCommand) {
+        guard command.progress.lastStepSlot == 0 else { return running.append(command) }
         waiting.append(command)
         waitingKeys.formUnion(command.readWriteSet)
         updateLockWaiters(command)
@@ -226,10 +230,10 @@ package struct DeferredCommands: Sendable {
 
     /// Updates `lockWaiters`. A waiting lock request counts too: its transaction will get the keys before the commands behind it.
     private mutating func updateLockWaiters(_ command: DeferredCommand) {
-        lockWaiters.consider(command, isBlockedByLock: command.requestsLocks || parts.locks.overlap(command.readWriteSet))
+        lockWaiters.addIfBlocked(command, isBlockedByLock: command.requestsLocks || parts.locks.overlaps(command.readWriteSet))
     }
 
-    /// Empties the queue, so that the caller can `keep` the commands that are still waiting.
+    /// Empties the queue, so that the caller can `enqueue` the commands that are still waiting.
     private mutating func takeWaiting() -> [DeferredCommand] {
         waitingKeys = ReadWriteSet()
         lockWaiters = LockWaiters()
@@ -237,8 +241,8 @@ package struct DeferredCommands: Sendable {
     }
 
     /// Returns the transactions whose parts changed during the current entry, and recomputes which commands their locks block.
-    mutating func takeTouchedParts() -> [TransactionID] {
-        let touched = parts.takeTouched()
+    mutating func takeChangedPartIDs() -> [TransactionID] {
+        let touched = parts.takeChangedIDs()
         if !touched.isEmpty, !waiting.isEmpty { findLockWaiters() }
         return touched
     }
@@ -248,21 +252,23 @@ package struct DeferredCommands: Sendable {
         for command in waiting { updateLockWaiters(command) }
     }
 
-    /// Runs a step of the running command whose last step is the oldest. `turn` returns whether the command finished.
-    mutating func continueOne(_ turn: (inout DeferredCommand) throws -> Bool) rethrows {
+    /// Runs a step of the running command whose last step is the oldest. `runStep` returns whether the command finished.
+    mutating func stepOldestRunning(_ runStep: (inout DeferredCommand) throws -> Bool) rethrows {
         let next = running.indices.min {
-            (running[$0].progress.lastStep, running[$0].slot) < (running[$1].progress.lastStep, running[$1].slot)
+            (running[$0].progress.lastStepSlot, running[$0].slot) < (running[$1].progress.lastStepSlot, running[$1].slot)
         }
         guard var command = next.map({ running.remove(at: $0) }) else { return }
-        guard try turn(&command) else { return running.append(command) }
+        guard try runStep(&command) else { return running.append(command) }
         byteCount -= command.command.byteCount
         mayStartWaiting = true
     }
 
-    /// Starts, in order, the waiting commands that overlap no earlier one. `turn` returns whether the command finished, or nil if the
+    /// Starts, in order, the waiting commands that overlap no earlier one. `runStep` returns whether the command finished, or nil if the
     /// step's budget is used up. It also gets the commands that a stalled transaction blocks, so that it can refuse them. A shared entry
     /// gets a turn, with its `blockers`, as soon as any of its writes can finish.
-    mutating func beginWaiting(_ turn: (inout DeferredCommand, inout TransactionParts, [Key: CommandFailure]) throws -> Bool?) rethrows {
+    mutating func startWaitingCommands(_ runStep: (inout DeferredCommand, inout TransactionParts, [Key: CommandFailure]) throws -> Bool?)
+        rethrows
+    {
         guard exchange(&mayStartWaiting, with: false) else { return }
         var needsAnotherStep = false
         defer { mayStartWaiting = mayStartWaiting || needsAnotherStep }
@@ -270,7 +276,7 @@ package struct DeferredCommands: Sendable {
             if !mayStartWaiting, isReady(command) || isStalled(command) {
                 let isOrdered = command.command.isOrdered
                 let blockers = command.sharedWrites == nil ? [:] : blockers(to: command.readWriteSet.writes, isOrdered: isOrdered)
-                let isFinished = try turn(&command, &parts, blockers)
+                let isFinished = try runStep(&command, &parts, blockers)
                 if command.sharedWrites != nil, isReady(command) { needsAnotherStep = true }
                 mayStartWaiting = isFinished == nil
                 if isFinished == true {
@@ -278,20 +284,20 @@ package struct DeferredCommands: Sendable {
                     continue
                 }
             }
-            keep(command)
+            enqueue(command)
         }
     }
 
     func isReady(_ command: DeferredCommand) -> Bool {
         guard !isPredecessorBlocked(of: command.command) else { return false }
-        guard command.sharedWrites != nil else { return !overlap(command.readWriteSet) }
+        guard command.sharedWrites != nil else { return !overlaps(command.readWriteSet) }
         return !(command.command.isOrdered && isBlockedByLocks(command.readWriteSet)) && !command.readWriteSet.writes.allSatisfy(use)
     }
 
     /// Whether a stalled transaction blocks the command, so that it must be refused. That waits until its predecessor has finished: the
     /// next command names only this one as its predecessor, and would overtake both.
     private func isStalled(_ command: DeferredCommand) -> Bool {
-        command.command.session != .none && parts.stall(command.readWriteSet) && !isPredecessorBlocked(of: command.command)
+        command.command.session != .none && parts.hasStalledLock(command.readWriteSet) && !isPredecessorBlocked(of: command.command)
     }
 
     /// Removes and returns the waiting lock and prepare requests that use a key in `range`. Does nothing while a long command runs in the
@@ -301,7 +307,7 @@ package struct DeferredCommands: Sendable {
         var taken: [DeferredCommand] = []
         for command in takeWaiting() {
             guard case .twoPhase(let step) = command.command.mutation, step.id != nil, command.readWriteSet.uses(range) else {
-                keep(command)
+                enqueue(command)
                 continue
             }
             byteCount -= command.command.byteCount
@@ -327,7 +333,7 @@ package struct DeferredCommands: Sendable {
             let makesProgress = command.command.isOrdered && !formerLockWaiters.contains(command.command.id)
             if makesProgress { behindRunning.formUnion(command.readWriteSet) }
             guard !makesProgress, !isPredecessorBlocked(of: command.command) else {
-                keep(command)
+                enqueue(command)
                 continue
             }
             var blocked = command.readWriteSet
@@ -344,14 +350,14 @@ package struct DeferredCommands: Sendable {
                 cancelled.append(command)
                 continue
             }
-            keep(command)
+            enqueue(command)
         }
         return cancelled
     }
 
     /// Call this when a transaction releases locks. It may have overtaken waiting commands, so they must not see an earlier time than it
     /// did.
-    mutating func unlocked(at time: UInt64) {
+    mutating func locksWereReleased(at time: UInt64) {
         for index in waiting.indices { waiting[index].progress.time = time }
         mayStartWaiting = true
     }
@@ -369,12 +375,12 @@ package struct DeferredCommands: Sendable {
     private func forEachRecord(_ body: (_ id: UInt64, _ checksum: UInt64, _ bytes: () -> Bytes) -> Void) {
         for deferred in [running, waiting].joined() {
             let progress = deferred.progress.bytes
-            body(4 * deferred.slot + Part.command.rawValue, deferred.checksum) { deferred.command.bytes }
-            body(4 * deferred.slot + Part.progress.rawValue, Checksum.of(progress)) { progress }
+            body(4 * deferred.slot + RecordType.command.rawValue, deferred.checksum) { deferred.command.bytes }
+            body(4 * deferred.slot + RecordType.progress.rawValue, Checksum.of(progress)) { progress }
         }
-        for kept in outcomes.all { body(4 * kept.slot + Part.outcome.rawValue, kept.checksum) { kept.bytes } }
-        if clockOffset != .zero { body(Self.clockOffsetID, Checksum.of(clockOffset.bytes)) { clockOffset.bytes } }
-        if let bytes = longArrivals?.bytes { body(Self.longArrivalsID, Checksum.of(bytes)) { bytes } }
+        for kept in outcomes.all { body(4 * kept.slot + RecordType.outcome.rawValue, kept.checksum) { kept.bytes } }
+        if clockOffset != .zero { body(Self.clockOffsetRecordID, Checksum.of(clockOffset.bytes)) { clockOffset.bytes } }
+        if let bytes = longCommandRateLimiter?.bytes { body(Self.rateLimiterRecordID, Checksum.of(bytes)) { bytes } }
     }
 
     /// The checksum of each record's bytes, by its id.
@@ -397,19 +403,21 @@ package struct DeferredCommands: Sendable {
 
     /// Restores the state from all stored records, keyed by id.
     package init(records: [UInt64: Bytes]) throws(CodingError) {
-        var kept: [DeferredOutcomes.Kept] = []
+        var kept: [DeferredOutcomes.StoredOutcome] = []
         for (id, bytes) in records.sorted(by: { $0.key < $1.key }) {
-            switch Part(rawValue: id % 4) {
+            switch RecordType(rawValue: id % 4) {
             case .command:
-                guard let progress = records[id + Part.progress.rawValue] else { throw .malformed("a deferred command without progress") }
+                guard let progress = records[id + RecordType.progress.rawValue] else {
+                    throw .malformed("a deferred command without progress")
+                }
                 let command = try SessionCommand(bytes: bytes)
                 let checksum = Checksum.of(bytes)
                 add(DeferredCommand(command, slot: id / 4, try CommandProgress(bytes: progress), checksum: checksum))
             case .progress: break
-            case .outcome: kept.append(try DeferredOutcomes.Kept(slot: id / 4, bytes: bytes))
-            case .ofShard where id == Self.clockOffsetID: clockOffset = try ClockOffset(bytes: bytes)
-            case .ofShard where id == Self.longArrivalsID: longArrivals = try LongArrivals(bytes: bytes)
-            case .ofShard, nil: throw .malformed("a part of a deferred command")
+            case .outcome: kept.append(try DeferredOutcomes.StoredOutcome(slot: id / 4, bytes: bytes))
+            case .shardWide where id == Self.clockOffsetRecordID: clockOffset = try ClockOffset(bytes: bytes)
+            case .shardWide where id == Self.rateLimiterRecordID: longCommandRateLimiter = try LongCommandRateLimiter(bytes: bytes)
+            case .shardWide, nil: throw .malformed("a part of a deferred command")
             }
         }
         outcomes.add(kept)

@@ -5,7 +5,7 @@ import DecreeRows
 /// The outcomes of recently finished deferred commands, for nodes that missed them. A session records only that the command was deferred,
 /// so that later commands need not wait.
 struct DeferredOutcomes: Sendable {
-    struct Kept: Sendable {
+    struct StoredOutcome: Sendable {
         let slot: UInt64
         let id: CommandID
         /// The stamp of the step that finished the command.
@@ -18,15 +18,15 @@ struct DeferredOutcomes: Sendable {
     private static let countMax: Int = 4096
     private static let bytesMax: Int = 8 << 20
     /// How long an outcome is kept. A node polls once a second.
-    private static let millisecondsMax: UInt64 = 60_000
+    private static let retentionMilliseconds: UInt64 = 60_000
 
     /// The outcomes, sorted by stamp, and then by slot.
-    private(set) var all: [Kept] = []
+    private(set) var all: [StoredOutcome] = []
 
     var isEmpty: Bool { all.isEmpty }
 
     /// Adds outcomes, and evicts the oldest ones beyond the limits.
-    mutating func add(_ more: [Kept]) {
+    mutating func add(_ more: [StoredOutcome]) {
         guard !more.isEmpty else { return }
         all += more.filter { $0.outcome.count <= Self.bytesMax }
         all.sort { ($0.stamp, $0.slot) < ($1.stamp, $1.slot) }
@@ -39,11 +39,11 @@ struct DeferredOutcomes: Sendable {
         all.removeFirst(start)
     }
 
-    mutating func forgetOld(at stamp: UInt64) { all.removeFirst(all.prefix { $0.stamp &+ Self.millisecondsMax < stamp }.count) }
+    mutating func evictExpired(at stamp: UInt64) { all.removeFirst(all.prefix { $0.stamp &+ Self.retentionMilliseconds < stamp }.count) }
 }
 
 /// The byte form: session, sequence and stamp, each u64, and the outcome to the end.
-extension DeferredOutcomes.Kept {
+extension DeferredOutcomes.StoredOutcome {
     init(_ outcome: Outcome, of id: CommandID, slot: UInt64, stamp: UInt64) {
         let bytes = outcome.bytes
         self.init(slot: slot, id: id, stamp: stamp, outcome: bytes, checksum: Checksum.of(Self.bytes(id, stamp, bytes)))

@@ -13,11 +13,11 @@ struct LockWaiters: Sendable {
 
     func containsPredecessor(of command: SessionCommand) -> Bool { command.orderedPredecessor.map(contains) ?? false }
 
-    func overlap(_ other: ReadWriteSet) -> Bool { !ids.isEmpty && readWriteSet.overlaps(other) }
+    func overlaps(_ other: ReadWriteSet) -> Bool { !ids.isEmpty && readWriteSet.overlaps(other) }
 
     /// Adds `next` if a lock blocks it directly (`isBlockedByLock`), or if it waits behind a command that was added. Call it in queue order.
-    mutating func consider(_ next: DeferredCommand, isBlockedByLock: Bool) {
-        guard isBlockedByLock || containsPredecessor(of: next.command) || overlap(next.readWriteSet) else { return }
+    mutating func addIfBlocked(_ next: DeferredCommand, isBlockedByLock: Bool) {
+        guard isBlockedByLock || containsPredecessor(of: next.command) || overlaps(next.readWriteSet) else { return }
         ids.insert(next.command.id)
         readWriteSet.formUnion(next.readWriteSet)
     }

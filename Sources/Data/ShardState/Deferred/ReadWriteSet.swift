@@ -25,7 +25,7 @@ package struct ReadWriteSet: Hashable, Sendable {
     private static let allDatabases: UInt32 = .max
     /// A pseudo-database bit for collections that have no key yet. `RESTORE` builds one without reading a key. Without this bit, a flush
     /// could find all other databases empty, and delete all elements, including that collection's.
-    private static let drafts: UInt32 = 1 << UInt32(Database.count)
+    private static let draftCollectionsBit: UInt32 = 1 << UInt32(Database.count)
 
     package init() {}
 
@@ -66,9 +66,9 @@ package struct ReadWriteSet: Hashable, Sendable {
     private mutating func add(_ operation: any DataOperation) {
         for use in operation.keyUses { if use.access.contains(.write) { write(use.key) } else { read(use.key) } }
         if operation.hasKeyPatterns { wholeDatabases.read |= databases.read }
-        if operation is Restore { wholeDatabases.read |= Self.drafts }
+        if operation is Restore { wholeDatabases.read |= Self.draftCollectionsBit }
         if let flush = operation as? Flush {
-            wholeDatabases.written |= flush.database.map { Self.bit($0) | Self.drafts } ?? Self.allDatabases
+            wholeDatabases.written |= flush.database.map { Self.bit($0) | Self.draftCollectionsBit } ?? Self.allDatabases
         }
     }
 
@@ -111,16 +111,16 @@ package struct ReadWriteSet: Hashable, Sendable {
         (usesWholeDatabase ? [(nil, wholeDatabases.written != 0)] : []) + keys.sorted { $0.precedes($1) }.map { ($0, writes.contains($0)) }
     }
 
-    package func overlaps(_ other: ReadWriteSet) -> Bool { changes(other) || other.changes(self) }
+    package func overlaps(_ other: ReadWriteSet) -> Bool { writesKeysUsedBy(other) || other.writesKeysUsedBy(self) }
 
     /// Whether this set and `other` may read the same key.
-    package func shares(_ other: ReadWriteSet) -> Bool {
+    package func sharesReads(_ other: ReadWriteSet) -> Bool {
         wholeDatabases.read & (other.wholeDatabases.read | other.databases.read) != 0 || databases.read & other.wholeDatabases.read != 0
             || !reads.isDisjoint(with: other.reads)
     }
 
     /// Whether this set may write a key that `other` reads or writes.
-    private func changes(_ other: ReadWriteSet) -> Bool {
+    private func writesKeysUsedBy(_ other: ReadWriteSet) -> Bool {
         if flushedDatabases & other.wholeDatabases.read != 0 { return true }
         let used = other.wholeDatabases.read | other.wholeDatabases.written
         return wholeDatabases.written & (used | other.databases.read | other.databases.written) != 0 || databases.written & used != 0
@@ -133,7 +133,9 @@ package struct ReadWriteSet: Hashable, Sendable {
 
     package func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.bit(Database(of: key)) != 0 || writes.contains(key) }
 
-    package var usesWholeDatabase: Bool { (wholeDatabases.read | wholeDatabases.written | flushedDatabases) & ~Self.drafts != 0 }
+    package var usesWholeDatabase: Bool {
+        (wholeDatabases.read | wholeDatabases.written | flushedDatabases) & ~Self.draftCollectionsBit != 0
+    }
 
     package func uses(_ range: KeyBounds) -> Bool {
         usesWholeDatabase || writes.contains(where: range.contains)

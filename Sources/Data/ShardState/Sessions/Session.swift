@@ -8,13 +8,13 @@ package struct Session: Hashable, Sendable {
     package private(set) var timeToLive: UInt64
     /// The stamp of the session's latest command or, once the session is closed, of its expiry. It never decreases.
     package private(set) var lastStamp: UInt64
-    package private(set) var kept: KeptOutcomes
+    package private(set) var kept: SessionOutcomeCache
 
     init(id: SessionID, timeToLive: UInt64, stamp: UInt64, answeredBelow: UInt64) {
         self.id = id
         self.timeToLive = timeToLive
         lastStamp = stamp
-        kept = KeptOutcomes(base: max(1, answeredBelow))
+        kept = SessionOutcomeCache(base: max(1, answeredBelow))
     }
 
     package func isExpired(at stamp: UInt64) -> Bool {
@@ -38,10 +38,10 @@ package struct Session: Hashable, Sendable {
     }
 
     /// Returns the outcome of a command that must be refused or was already applied. Returns nil if the command should be applied.
-    func settled(_ sequence: UInt64, after previous: UInt64) -> Outcome? {
+    func knownOutcome(_ sequence: UInt64, after previous: UInt64) -> Outcome? {
         if kept.hasForgotten(sequence) { return .failed(.alreadyAnswered) }
         if let outcome = kept[sequence] { return outcome }
-        if kept.awaits(previous) { return .failed(.outOfOrder) }
+        if kept.isUnapplied(previous) { return .failed(.outOfOrder) }
         // Always accept the lowest unanswered command. Later ones may have overtaken it, and their outcomes are kept until it is answered.
         let isTooFarAhead = sequence > kept.base && sequence - kept.base >= UInt64(Sessions.outcomesMax)
         if isTooFarAhead || kept.byteCount >= Sessions.outcomeBytesMax && sequence > kept.lowestUnanswered {
@@ -64,6 +64,6 @@ extension Session {
         id = record.id
         timeToLive = record.timeToLive
         lastStamp = record.lastStamp
-        kept = try KeptOutcomes(base: record.answeredBelow, bytes: record.results, widthMax: Sessions.outcomesMax)
+        kept = try SessionOutcomeCache(base: record.answeredBelow, bytes: record.results, widthMax: Sessions.outcomesMax)
     }
 }

@@ -7,7 +7,7 @@ package struct SessionRecord: Hashable, Sendable {
     package let lastStamp: UInt64
     /// The session keeps no outcome below this sequence.
     package let answeredBelow: UInt64
-    /// The kept outcomes, in the form that `KeptOutcomes.swift` describes.
+    /// The kept outcomes, in the form that `SessionOutcomeCache.swift` describes.
     package let results: [UInt8]
 
     package init(id: SessionID, timeToLive: UInt64, lastStamp: UInt64, answeredBelow: UInt64, results: [UInt8]) {

@@ -7,7 +7,7 @@ package import DecreeRows
 /// is applied. The second one is answered with the kept outcome (Ongaro's thesis, §6.3). A command is refused if its session may have
 /// forgotten it, so it is never applied twice.
 package struct Sessions: Sendable {
-    /// The largest distance between a sequence and its session's `KeptOutcomes.base`.
+    /// The largest distance between a sequence and its session's `SessionOutcomeCache.base`.
     package static let outcomesMax = 8192
     /// The limit on one session's kept outcomes. At the limit, the session refuses new commands. The last outcome may exceed it.
     package static let outcomeBytesMax = 16 << 20
@@ -24,7 +24,7 @@ package struct Sessions: Sendable {
     /// Sessions that are no longer open, and that `takeChanges` has not returned yet. Ascending.
     private var removed: [SessionID] = []
     /// The index of the most recently used session. The next command usually belongs to the same one.
-    private var latest = 0
+    private var lastUsedIndex = 0
 
     private struct Entry: Sendable {
         var session: Session
@@ -35,9 +35,9 @@ package struct Sessions: Sendable {
     /// What has to be done with a command.
     package enum Admission: Hashable, Sendable {
         /// Do not apply it: this is its outcome.
-        case settled(Outcome)
+        case knownOutcome(Outcome)
         /// Apply it, and keep its outcome in the session at this index.
-        case fresh(index: Int)
+        case needsApplying(index: Int)
     }
 
     package init() {}
@@ -60,22 +60,22 @@ package struct Sessions: Sendable {
     /// sequences do not matter, and no outcome is kept.
     package mutating func admit(_ command: SessionCommand, stamp: UInt64) -> Admission {
         if case .openSession(let timeToLive) = command.mutation {
-            return .settled(open(command, timeToLive: timeToLive, stamp: stamp))
+            return .knownOutcome(open(command, timeToLive: timeToLive, stamp: stamp))
         }
         guard let index = self.index(of: command.session), acceptsCommands(index, at: stamp) else {
-            return .settled(.failed(.noSession))
+            return .knownOutcome(.failed(.noSession))
         }
         entries[index].isChanged = true
         entries[index].session.renew(at: stamp, answeredBelow: command.answeredBelow)
         if case .keepSession(let unanswered) = command.mutation {
             if !unanswered.isEmpty { entries[index].session.forget(below: command.sequence, except: unanswered) }
-            return .settled(.done)
+            return .knownOutcome(.done)
         }
-        if let outcome = entries[index].session.settled(command.sequence, after: command.previous) { return .settled(outcome) }
-        return .fresh(index: index)
+        if let outcome = entries[index].session.knownOutcome(command.sequence, after: command.previous) { return .knownOutcome(outcome) }
+        return .needsApplying(index: index)
     }
 
-    /// Stores a command's outcome. Must directly follow an `admit` that returned `fresh`.
+    /// Stores a command's outcome. Must directly follow an `admit` that returned `needsApplying`.
     package mutating func keep(_ outcome: Outcome, of command: SessionCommand, at index: Int) {
         precondition(entries[index].session.id == command.session, "an outcome is kept in its own session")
         // Keep no outcome for a script whose preconditions failed, a command that `DeferredCommands` has no capacity for, or a transaction
@@ -156,10 +156,10 @@ package struct Sessions: Sendable {
     }
 
     private mutating func index(of id: SessionID) -> Int? {
-        if latest < entries.count, entries[latest].session.id == id { return latest }
+        if lastUsedIndex < entries.count, entries[lastUsedIndex].session.id == id { return lastUsedIndex }
         let index = firstIndex(notBelow: id)
         guard index < entries.count, entries[index].session.id == id else { return nil }
-        latest = index
+        lastUsedIndex = index
         return index
     }
 

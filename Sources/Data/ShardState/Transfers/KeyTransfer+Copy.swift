@@ -11,33 +11,33 @@ extension KeyTransfer {
         }
 
         /// The largest row id before a merge. The copied rows have higher ids.
-        var rowsBefore: UInt64 = 0
+        var largestRowIDBeforeMerge: UInt64 = 0
         /// The counts of the rows that a merge copied, that a split brought in, or that a split has yet to delete. They are ordered by
         /// column, then by database. A merge that began below feature level 8 has only the first column.
         package internal(set) var sizes: [UInt64] = []
         /// The largest row id when `sizes` was last known to be correct. Kept only if `isComplete`.
-        private(set) var lastRow: UInt64 = 0
+        private(set) var lastCountedRowID: UInt64 = 0
 
-        static let completeSizeCount: Int = Column.allCases.count * Database.count
+        static let fullSizesLength: Int = Column.allCases.count * Database.count
 
         package init() {}
 
         /// Whether `sizes` has all columns. Only then does it stay correct across flushes and attempts.
-        var isComplete: Bool { sizes.count == Self.completeSizeCount }
+        var isComplete: Bool { sizes.count == Self.fullSizesLength }
 
         func size(_ column: Column, in database: Database) -> UInt64 { sizes.dropFirst(Self.index(of: column, in: database)).first ?? 0 }
 
-        /// Updates `lastRow`. Call this whenever rows were added to `sizes`.
-        mutating func noteLastRow(of rows: some ReadableRows) { if isComplete { lastRow = rows.largestID } }
+        /// Updates `lastCountedRowID`. Call this whenever rows were added to `sizes`.
+        mutating func updateLastRowID(of rows: some ReadableRows) { if isComplete { lastCountedRowID = rows.largestID } }
 
-        /// Whether the database was flushed since `lastRow`. Only a flush deletes counted rows without updating `sizes`. It leaves no older
-        /// row in its database, and ids are never reused. This reads only the rows after `lastRow`: database 0 has no index, so finding its
+        /// Whether the database was flushed since `lastCountedRowID`. Only a flush deletes counted rows without updating `sizes`. It leaves no older
+        /// row in its database, and ids are never reused. This reads only the rows after `lastCountedRowID`: database 0 has no index, so finding its
         /// oldest row could scan all others.
         func isFlushed(in database: Database, of rows: some ReadableRows) throws -> Bool {
             let rowCount = rows.size(of: database)
             guard rowCount > 0 else { return true }
-            guard rowCount <= rows.largestID - min(lastRow, rows.largestID) else { return false }
-            return try rows.keys(after: lastRow, limit: Int(rowCount), onlyIn: database).count == rowCount
+            guard rowCount <= rows.largestID - min(lastCountedRowID, rows.largestID) else { return false }
+            return try rows.keys(after: lastCountedRowID, limit: Int(rowCount), onlyIn: database).count == rowCount
         }
 
         /// Zeroes the counts of flushed databases. Each step of a transfer calls this, which keeps `isFlushed` cheap.
@@ -46,7 +46,7 @@ extension KeyTransfer {
             for database in Self.databases where try size(.keys, in: database) > 0 && isFlushed(in: database, of: rows) {
                 for column in Column.allCases { sizes[Self.index(of: column, in: database)] = 0 }
             }
-            noteLastRow(of: rows)
+            updateLastRowID(of: rows)
         }
 
         /// The counts of all rows, in the layout of `sizes`.
@@ -58,7 +58,7 @@ extension KeyTransfer {
             switch column {
             case .keys: rows.size(of: database)
             case .expiringKeys: UInt64(clamping: rows.ttlCounts[database].keyCount)
-            case .hashesWithExpiringFields: UInt64(clamping: rows.ttlCounts[database].hashCount)
+            case .hashesWithExpiringFields: UInt64(clamping: rows.ttlCounts[database].fieldTTLHashCount)
             }
         }
 
@@ -70,19 +70,19 @@ extension KeyTransfer {
     }
 }
 
-/// The byte form, all as varints: `rowsBefore`, the list of sizes, and for a complete copy `lastRow`.
+/// The byte form, all as varints: `largestRowIDBeforeMerge`, the list of sizes, and for a complete copy `lastCountedRowID`.
 extension KeyTransfer.Copy: ByteForm {
     package var byteCount: Int { 4 * sizes.count + 8 }
 
     package func write(to writer: inout ByteWriter) {
-        writer.writeVarint(rowsBefore)
+        writer.writeVarint(largestRowIDBeforeMerge)
         writer.write(list: sizes) { $0.writeVarint($1) }
-        if isComplete { writer.writeVarint(lastRow) }
+        if isComplete { writer.writeVarint(lastCountedRowID) }
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        rowsBefore = try reader.readVarint()
+        largestRowIDBeforeMerge = try reader.readVarint()
         sizes = try reader.readList { (item) throws(CodingError) in try item.readVarint() }
-        if isComplete { lastRow = try reader.readVarint() }
+        if isComplete { lastCountedRowID = try reader.readVarint() }
     }
 }

@@ -34,16 +34,16 @@ package struct KeyTransfer: Hashable, Sendable {
     package internal(set) var attempt: UInt64
     package internal(set) var stage: Stage
     /// For incoming keys, how many slots the source shard had used. See `KeyTransfers.modifiedSlot`.
-    package internal(set) var slotsBefore: UInt64
+    package internal(set) var sourceSlotCount: UInt64
     /// The counts of the moving rows. Empty for a split below feature level 8.
     package internal(set) var copy: Copy
 
-    package init(_ link: Link, keys: KeyBounds, attempt: UInt64, stage: Stage, slotsBefore: UInt64 = 0, copy: Copy = Copy()) {
+    package init(_ link: Link, keys: KeyBounds, attempt: UInt64, stage: Stage, sourceSlotCount: UInt64 = 0, copy: Copy = Copy()) {
         self.link = link
         self.keys = keys
         self.attempt = attempt
         self.stage = stage
-        self.slotsBefore = slotsBefore
+        self.sourceSlotCount = sourceSlotCount
         self.copy = copy
     }
 
@@ -56,7 +56,7 @@ package struct KeyTransfer: Hashable, Sendable {
     }
 
     /// Whether this only records the range that the shard started with or waits for. No keys were copied.
-    package var isFirstRange: Bool { attempt == 0 }
+    package var isInitialRange: Bool { attempt == 0 }
 
     /// This shard has begun to serve the keys.
     package var hasArrived: Bool { receiver == nil && stage >= .handedOver }
@@ -96,7 +96,7 @@ extension KeyTransfer.Link {
 /// The byte form: the link's number + 1 as a varint; the lower bound; the optional upper bound; attempt u64, stage u8, slots u64. The
 /// `Copy` follows for an incoming merge, and for any other transfer if bit 7 of the stage is set.
 extension KeyTransfer: ByteForm {
-    private static let hasCopy: UInt8 = 0x80
+    private static let hasCopyFlag: UInt8 = 0x80
 
     package var byteCount: Int { keys.lower.count + (keys.upper?.count ?? 0) + copy.byteCount + 26 }
 
@@ -106,8 +106,8 @@ extension KeyTransfer: ByteForm {
         writer.write(optional: keys.upper)
         writer.write(attempt)
         let isMarked = !link.isMergeFrom && !copy.sizes.isEmpty
-        writer.write(isMarked ? stage.rawValue | Self.hasCopy : stage.rawValue)
-        writer.write(slotsBefore)
+        writer.write(isMarked ? stage.rawValue | Self.hasCopyFlag : stage.rawValue)
+        writer.write(sourceSlotCount)
         if isMarked || link.isMergeFrom { copy.write(to: &writer) }
     }
 
@@ -116,8 +116,8 @@ extension KeyTransfer: ByteForm {
         let keys = try KeyBounds(from: &reader)
         let attempt = try reader.read(UInt64.self)
         let marked = try reader.read(UInt8.self)
-        guard let stage = Stage(rawValue: marked & ~Self.hasCopy) else { throw .malformed("the stage of a transfer") }
-        self.init(link, keys: keys, attempt: attempt, stage: stage, slotsBefore: try reader.read())
+        guard let stage = Stage(rawValue: marked & ~Self.hasCopyFlag) else { throw .malformed("the stage of a transfer") }
+        self.init(link, keys: keys, attempt: attempt, stage: stage, sourceSlotCount: try reader.read())
         if marked != stage.rawValue || link.isMergeFrom { copy = try Copy(from: &reader) }
     }
 }

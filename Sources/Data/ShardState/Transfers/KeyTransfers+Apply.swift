@@ -12,10 +12,10 @@ extension KeyTransfers {
         switch step {
         case .claim(let keys, let isAwaited):
             // A split empties the shard that awaits its keys, so a shard that has rows must not start awaiting keys.
-            let mayClaim = isAwaited ? incoming == nil && rows.count == 0 : incoming?.isFirstRange ?? true
+            let mayClaim = isAwaited ? incoming == nil && rows.count == 0 : incoming?.isInitialRange ?? true
             if mayClaim { self[.first] = KeyTransfer(.first, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
             return .done
-        case .establish(let transfers):
+        case .restoreRanges(let transfers):
             if all.isEmpty, rows.count == 0 { self = transfers }
             return .done
         case .begin(_, let keys): return begin(link, keys, slot: slot)
@@ -23,14 +23,14 @@ extension KeyTransfers {
             guard self[link]?.hasLeft != true else { return .integer(Int64(self[link]?.stage.rawValue ?? 0)) }
             self[link] = KeyTransfer(link, keys: self[link]?.keys ?? KeyBounds(lower: [], upper: []), attempt: slot, stage: .calledOff)
             return .done
-        case .takeBack(_, let attempt):
+        case .resumeServing(_, let attempt):
             guard self[link]?.attempt == attempt, self[link]?.stage == .handingOver else { return .failed(.transferOutdated) }
             self[link]?.stage = .copying
             return .done
         case .handOver(_, let attempt):
             guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
             self[link]?.stage = .handingOver
-            return .integers([Int64(clamping: rows.time), Int64(clamping: slot &+ slotsBefore)])
+            return .integers([Int64(clamping: rows.time), Int64(clamping: slot &+ sourceSlotCount)])
         case .remove(_, let after, let sizes): return try removeMovedRows(of: link, after: after, sizes: sizes, from: &rows)
         case .prepare(let attempt, let keys, let keepsSizes) where link != .first:
             return try prepare(merge: link, attempt, keys, keepsSizes: keepsSizes, rows)
@@ -46,7 +46,7 @@ extension KeyTransfers {
             return .integer(0)
         case .clear(let attempt, let after):
             guard var transfer = self[link], isCopying(attempt, link) else { return .failed(.transferOutdated) }
-            let next = try Self.removeRows(of: &transfer, after: max(after, transfer.copy.rowsBefore), from: &rows)
+            let next = try Self.removeRows(of: &transfer, after: max(after, transfer.copy.largestRowIDBeforeMerge), from: &rows)
             self[link] = transfer
             return .integer(Int64(clamping: next))
         case .libraries, .merge: return .failed(.transferOutdated)
@@ -55,21 +55,21 @@ extension KeyTransfers {
             guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
             let time = rows.time
             let sizes = link == .first ? nil : Copy.sizes(of: rows)
-            if ignoresExpiry { rows.forgetTime() }
+            if ignoresExpiry { rows.clearTime() }
             defer { rows.advance(to: time) }
             for part in parts { guard try Self.put(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
             if let sizes, let copied = self[link]?.copy.sizes {
                 self[link]?.copy.sizes = zip(copied, zip(Copy.sizes(of: rows), sizes)).map { $0 &+ $1.0 &- $1.1 }
-                self[link]?.copy.noteLastRow(of: rows)
+                self[link]?.copy.updateLastRowID(of: rows)
             }
             return .done
-        case .open(let attempt, let time, let slotsBefore, let recordsSizes):
+        case .open(let attempt, let time, let sourceSlotCount, let recordsSizes):
             guard self[link]?.attempt == attempt, self[link]?.stage != .calledOff else { return .failed(.transferOutdated) }
             if recordsSizes, link == .first, isCopying(attempt) { self[link]?.copy.sizes = Copy.sizes(of: rows) }
             // Adopt the source shard's time, so that keys that had expired there stay expired.
             rows.advance(to: time)
             self[link]?.stage = .handedOver
-            self[link]?.slotsBefore = slotsBefore
+            self[link]?.sourceSlotCount = sourceSlotCount
             return .done
         }
     }
@@ -80,7 +80,7 @@ extension KeyTransfers {
         // A shard may give away only keys that it has received. To merge into another shard, it must know its own range.
         let knowsKeys: Bool = if case .mergeInto = link { incoming != nil } else { true }
         guard stage != .copying || knowsKeys && hasReceived(keys) else { return .failed(.keysElsewhere) }
-        // Continue from the attempt number that `establish` recorded, which is above any that a lost group used.
+        // Continue from the attempt number that `restoreRanges` recorded, which is above any that a lost group used.
         let attempt = max(slot, (existing?.attempt ?? 0) &+ 1)
         self[link] = KeyTransfer(
             link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: attempt, stage: stage,
@@ -94,7 +94,7 @@ extension KeyTransfers {
         guard var transfer = self[link], transfer.hasLeft else { return .failed(.transferOutdated) }
         if transfer.stage == .handingOver, !sizes.isEmpty {
             transfer.copy.sizes = sizes
-            transfer.copy.noteLastRow(of: rows)
+            transfer.copy.updateLastRowID(of: rows)
         }
         let next = try Self.removeRows(of: &transfer, after: id, from: &rows)
         transfer.stage = next == 0 ? .finished : .handedOver
@@ -118,25 +118,25 @@ extension KeyTransfers {
             copy = earlier
             try copy.forgetFlushedRows(of: rows)
         } else {
-            copy.rowsBefore = existing?.copy.rowsBefore ?? rows.largestID
-            copy.sizes = Array(repeating: 0, count: keepsSizes && existing == nil ? Copy.completeSizeCount : Database.count)
+            copy.largestRowIDBeforeMerge = existing?.copy.largestRowIDBeforeMerge ?? rows.largestID
+            copy.sizes = Array(repeating: 0, count: keepsSizes && existing == nil ? Copy.fullSizesLength : Database.count)
         }
         self[link] = KeyTransfer(link, keys: keys, attempt: attempt, stage: .copying, copy: copy)
         return .integer(0)
     }
 
     /// The most rows that one command examines.
-    private static let removedPerStepMax = 500
+    private static let rowsExaminedPerStepMax = 500
 
     /// Deletes the transfer's rows in one page after `id`. Returns the id after which to continue, or 0 at the end.
     private static func removeRows(of transfer: inout KeyTransfer, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
         try transfer.copy.forgetFlushedRows(of: rows)
-        let page = try rows.keys(after: id, limit: removedPerStepMax)
+        let page = try rows.keys(after: id, limit: rowsExaminedPerStepMax)
         let before = Copy.sizes(of: rows)
         for row in page where transfer.keys.contains(row.key) { _ = try rows.remove(row.key) }
         let removed = zip(before, Copy.sizes(of: rows)).map { $0 - min($0, $1) }
         transfer.copy.sizes = zip(transfer.copy.sizes, removed).map { $0 - min($0, $1) }
-        return page.count < removedPerStepMax ? 0 : page.last?.id ?? 0
+        return page.count < rowsExaminedPerStepMax ? 0 : page.last?.id ?? 0
     }
 
     /// Writes one transferred row. Returns false if the shard lacks the collection to which it belongs.
@@ -149,7 +149,8 @@ extension KeyTransfers {
         case .collection(let key, let source, let expiresAt, let isNew, let former):
             let slot = storedSlot(former: former, own: slot)
             if isNew { _ = try rows.remove(key) }
-            guard var collection = isNew ? Collection(kind: source.kind, id: rows.nextCollection) : try existingCollection(key, rows) else {
+            guard var collection = isNew ? Collection(kind: source.kind, id: rows.nextCollectionID) : try existingCollection(key, rows)
+            else {
                 return false
             }
             collection.count = source.count

@@ -23,7 +23,7 @@ package struct KeyTransfers: Hashable, Sendable {
     }
 
     /// Whether the shard's initial keys are still coming from another shard.
-    var isArriving: Bool { incoming.map { $0.stage < .handedOver } ?? false }
+    var isAwaitingInitialKeys: Bool { incoming.map { $0.stage < .handedOver } ?? false }
 
     /// Whether this attempt may still write into the shard.
     func isCopying(_ attempt: UInt64, _ link: KeyTransfer.Link = .first) -> Bool {
@@ -49,9 +49,9 @@ package struct KeyTransfers: Hashable, Sendable {
 
     package func serves(_ key: [UInt8]) -> Bool { servesAll || hasReceived(key) && !all.contains { $0.hasLeft && $0.keys.contains(key) } }
 
-    private func hasReceived(_ key: [UInt8]) -> Bool { all.first?.link != .first || arrival(of: key) != nil }
+    private func hasReceived(_ key: [UInt8]) -> Bool { all.first?.link != .first || incomingTransfer(of: key) != nil }
 
-    private func arrival(of key: [UInt8]) -> KeyTransfer? { all.last { $0.hasArrived && $0.keys.contains(key) } }
+    private func incomingTransfer(of key: [UInt8]) -> KeyTransfer? { all.last { $0.hasArrived && $0.keys.contains(key) } }
 
     /// Whether all of these keys have arrived here, even if they have left since.
     package func hasReceived(_ keys: KeyBounds) -> Bool {
@@ -64,7 +64,7 @@ package struct KeyTransfers: Hashable, Sendable {
 
     /// Whether no key in these ranges has left the shard, and its initial keys have arrived.
     func serves(_ ranges: [KeyBounds]) -> Bool {
-        ranges.isEmpty || !isArriving && !all.contains { $0.hasLeft && ranges.contains(where: $0.keys.overlaps) }
+        ranges.isEmpty || !isAwaitingInitialKeys && !all.contains { $0.hasLeft && ranges.contains(where: $0.keys.overlaps) }
     }
 
     /// The ranges that the shard serves, in ascending order.
@@ -73,13 +73,13 @@ package struct KeyTransfers: Hashable, Sendable {
     }
 
     /// Whether a scan of this shard returns the key. A scan reaches the receiving shard later, which returns the key once it serves it.
-    func shows(_ key: [UInt8]) -> Bool {
+    func isVisibleInScan(_ key: [UInt8]) -> Bool {
         hasReceived(key) && !all.contains { $0.hasLeft && $0.stage >= .handedOver && $0.keys.contains(key) }
     }
 
     /// Returns one count of the database, such as its number of keys, for only the keys that the shard serves.
     func size(_ column: KeyTransfer.Copy.Column, in database: Database, of rows: some ReadableRows) throws -> Int64 {
-        guard !isArriving, merge?.stage ?? .copying < .handedOver else { return 0 }
+        guard !isAwaitingInitialKeys, merge?.stage ?? .copying < .handedOver else { return 0 }
         var size = KeyTransfer.Copy.size(column, in: database, of: rows)
         for transfer in all where !transfer.hasArrived && transfer.copy.size(column, in: database) > 0 {
             let copy = transfer.copy
@@ -112,10 +112,10 @@ package struct KeyTransfers: Hashable, Sendable {
     private var bounds: [Key] { all.map(\.keys.lower) + all.compactMap(\.keys.upper) }
 
     /// Whether a flush may run. Not while keys are arriving or being handed over, since they must not change until the receiver has them.
-    private var allowsFlush: Bool { !isArriving && !all.contains { $0.stage == .handingOver } }
+    private var allowsFlush: Bool { !isAwaitingInitialKeys && !all.contains { $0.stage == .handingOver } }
 
     /// Whether keys are being copied to this shard, or from it.
-    package var isMovingKeys: Bool { all.contains { !$0.isFirstRange && ($0.stage == .copying || $0.stage == .handingOver) } }
+    package var isMovingKeys: Bool { all.contains { !$0.isInitialRange && ($0.stage == .copying || $0.stage == .handingOver) } }
 
     /// Whether a merge is copying rows to this shard.
     var isMerging: Bool { all.contains(where: Self.isIncomingMergeCopy) }
@@ -132,11 +132,11 @@ package struct KeyTransfers: Hashable, Sendable {
     /// although each shard numbers its own slots. A transferred row stores its version from the source shard, negated.
     func modifiedSlot(of key: [UInt8], _ state: KeyState) -> UInt64 {
         let slot = state.modifiedSlot
-        return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ ((arrival(of: key) ?? incoming)?.slotsBefore ?? 0)
+        return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ ((incomingTransfer(of: key) ?? incoming)?.sourceSlotCount ?? 0)
     }
 
     /// The highest number of slots that any shard had used when its keys moved here.
-    package var slotsBefore: UInt64 { all.reduce(0) { max($0, $1.slotsBefore) } }
+    package var sourceSlotCount: UInt64 { all.reduce(0) { max($0, $1.sourceSlotCount) } }
 
     /// The modified slot to store for a transferred row. Without a version from the source shard, the key counts as changed.
     static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }

@@ -7,7 +7,7 @@ package enum TransferCommand: Hashable, Sendable {
     case claim(KeyBounds, isAwaited: Bool)
     /// Records the initial range of an empty shard, and the keys that may have left it: an earlier group of this shard may have given them
     /// away before it was lost.
-    case establish(KeyTransfers)
+    case restoreRanges(KeyTransfers)
 
     // Commands for the source shard.
 
@@ -16,7 +16,7 @@ package enum TransferCommand: Hashable, Sendable {
     /// Cancels the split. If the keys have already left, the outcome is the stage of their transfer.
     case callOff(receiver: UInt32)
     /// Resumes serving the keys here, because the receiver lost its copy.
-    case takeBack(receiver: UInt32, attempt: UInt64)
+    case resumeServing(receiver: UInt32, attempt: UInt64)
     /// Stops serving the keys. The outcome is the log's time, and the number of slots used.
     case handOver(receiver: UInt32, attempt: UInt64)
     /// Deletes some of the moved rows with ids above `after`, once the receiver serves the keys. The outcome is the id after which to
@@ -36,7 +36,7 @@ package enum TransferCommand: Hashable, Sendable {
     /// The source shard's versions of absent keys for `WATCH`, as of the handover.
     case absentKeys(attempt: UInt64, AbsentKeys)
     /// Starts serving the keys, all of which have arrived. With `recordsSizes` it records their counts, for `remove`.
-    case open(attempt: UInt64, time: UInt64, slotsBefore: UInt64, recordsSizes: Bool = false)
+    case open(attempt: UInt64, time: UInt64, sourceSlotCount: UInt64, recordsSizes: Bool = false)
 
     /// Wraps one of the steps above for a merge, and names the source shard. Both shards get their steps in this form.
     indirect case merge(of: UInt32, TransferCommand)
@@ -48,10 +48,10 @@ package enum TransferCommand: Hashable, Sendable {
     package var link: KeyTransfer.Link {
         let source: UInt32? = if case .merge(let source, _) = self { source } else { nil }
         switch step {
-        case .begin(let receiver, _), .callOff(let receiver), .takeBack(let receiver, _), .handOver(let receiver, _),
+        case .begin(let receiver, _), .callOff(let receiver), .resumeServing(let receiver, _), .handOver(let receiver, _),
             .remove(let receiver, _, _):
             return source == nil ? .split(to: receiver) : .mergeInto(receiver)
-        case .claim, .establish, .prepare, .clear, .put, .libraries, .absentKeys, .open, .merge:
+        case .claim, .restoreRanges, .prepare, .clear, .put, .libraries, .absentKeys, .open, .merge:
             return source.map { .mergeFrom($0) } ?? .first
         }
     }
@@ -106,8 +106,8 @@ extension TransferCommand {
     var byteCount: Int {
         switch self {
         case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys, _): keys.lower.count + (keys.upper?.count ?? 0) + 16
-        case .establish(let transfers): transfers.all.reduce(16) { $0 + $1.byteCount }
-        case .callOff, .takeBack, .handOver, .clear, .open: 25
+        case .restoreRanges(let transfers): transfers.all.reduce(16) { $0 + $1.byteCount }
+        case .callOff, .resumeServing, .handOver, .clear, .open: 25
         case .remove(_, _, let sizes): 4 * sizes.count + 25
         case .merge(_, let step): step.byteCount + 5
         case .put(_, let parts, _): parts.reduce(14) { $0 + $1.byteCount }
@@ -128,7 +128,7 @@ extension TransferCommand {
         }
         switch self {
         case .begin(let receiver, let keys): write(1, receiver, keys: keys)
-        case .takeBack(let receiver, let attempt): write(2, receiver, attempt)
+        case .resumeServing(let receiver, let attempt): write(2, receiver, attempt)
         case .handOver(let receiver, let attempt): write(3, receiver, attempt)
         case .remove(let receiver, let after, let sizes):
             write(sizes.isEmpty ? 4 : 18, receiver, after)
@@ -137,7 +137,8 @@ extension TransferCommand {
         case .put(let attempt, let parts, let ignoresExpiry):
             write(ignoresExpiry ? 8 : 6, nil, attempt)
             writer.write(list: parts) { $1.write(to: &$0) }
-        case .open(let attempt, let time, let slotsBefore, let recordsSizes): write(recordsSizes ? 17 : 7, nil, attempt, time, slotsBefore)
+        case .open(let attempt, let time, let sourceSlotCount, let recordsSizes):
+            write(recordsSizes ? 17 : 7, nil, attempt, time, sourceSlotCount)
         case .libraries(let attempt, let change):
             write(9, nil, attempt)
             change.write(to: &writer)
@@ -150,7 +151,7 @@ extension TransferCommand {
         case .merge(let source, let step):
             write(15, source)
             step.write(to: &writer)
-        case .establish(let transfers):
+        case .restoreRanges(let transfers):
             write(16)
             writer.write(list: transfers.all) { $1.write(to: &$0) }
         }
@@ -168,13 +169,14 @@ extension TransferCommand {
     private init(_ number: UInt8, from reader: inout ByteReader) throws(CodingError) {
         switch number {
         case 1: self = .begin(receiver: try reader.read(), try KeyBounds(from: &reader))
-        case 2: self = .takeBack(receiver: try reader.read(), attempt: try reader.read())
+        case 2: self = .resumeServing(receiver: try reader.read(), attempt: try reader.read())
         case 3: self = .handOver(receiver: try reader.read(), attempt: try reader.read())
         case 4: self = .remove(receiver: try reader.read(), after: try reader.read())
         case 5, 19: self = .prepare(attempt: try reader.read(), try KeyBounds(from: &reader), keepsSizes: number == 19)
         case 6, 8: self = .put(attempt: try reader.read(), try reader.readList(TransferredRow.init(from:)), ignoresExpiry: number == 8)
         case 7, 17:
-            self = .open(attempt: try reader.read(), time: try reader.read(), slotsBefore: try reader.read(), recordsSizes: number == 17)
+            self = .open(
+                attempt: try reader.read(), time: try reader.read(), sourceSlotCount: try reader.read(), recordsSizes: number == 17)
         case 9: self = .libraries(attempt: try reader.read(), try LibraryChange(from: &reader))
         case 10, 11: self = .claim(try KeyBounds(from: &reader), isAwaited: number == 11)
         case 12: self = .absentKeys(attempt: try reader.read(), try AbsentKeys(from: &reader))
@@ -184,11 +186,11 @@ extension TransferCommand {
             let all = try reader.readList(KeyTransfer.init(from:))
             let isOrdered = all.first?.link == .first && zip(all, all.dropFirst()).allSatisfy { $0.link < $1.link }
             guard isOrdered, all.allSatisfy({ $0.hasArrived || $0.hasLeft }) else { throw .malformed("the keys of an empty shard") }
-            self = .establish(KeyTransfers(all))
+            self = .restoreRanges(KeyTransfers(all))
         case 18:
             let (receiver, after): (UInt32, UInt64) = (try reader.read(), try reader.read())
             let sizes = try reader.readList { (item) throws(CodingError) in try item.readVarint() }
-            guard sizes.count == KeyTransfer.Copy.completeSizeCount else { throw .malformed("the sizes of the databases") }
+            guard sizes.count == KeyTransfer.Copy.fullSizesLength else { throw .malformed("the sizes of the databases") }
             self = .remove(receiver: receiver, after: after, sizes: sizes)
         default: throw .malformed("a transfer of keys")
         }
@@ -207,11 +209,11 @@ extension KeyBounds {
 /// - for a collection, its kind u8, bytes and expiry
 /// - for elements, their count, and each one's subkey and optional value
 extension TransferredRow {
-    private static let hasSlot: UInt8 = 0x80
+    private static let hasSlotFlag: UInt8 = 0x80
 
     fileprivate func write(to writer: inout ByteWriter) {
         func write(form: UInt8, _ modifiedSlot: UInt64?) {
-            writer.write(modifiedSlot == nil ? form : form | Self.hasSlot)
+            writer.write(modifiedSlot == nil ? form : form | Self.hasSlotFlag)
             if let modifiedSlot { writer.writeVarint(modifiedSlot) }
         }
         switch self {
@@ -241,7 +243,7 @@ extension TransferredRow {
 
     fileprivate init(from reader: inout ByteReader) throws(CodingError) {
         let first = try reader.read(UInt8.self)
-        let form = first & ~Self.hasSlot
+        let form = first & ~Self.hasSlotFlag
         let modifiedSlot = form == first ? nil : try reader.readVarint()
         let key = try reader.readCounted()
         func expiry(_ reader: inout ByteReader) throws(CodingError) -> UInt64? {

@@ -6,7 +6,7 @@ package import DecreeRows
 package struct ElementPage: Hashable, Sendable {
     static let bytesMax: Int = 128 << 10
     /// The maximum number of elements per read of the table, whatever their size.
-    private static let batchMax: Int = 64
+    private static let elementsPerReadMax: Int = 64
 
     let collection: UInt64
     package let range: ElementRange
@@ -28,7 +28,7 @@ package struct ElementPage: Hashable, Sendable {
         var rest = range
         var byteCount = 0
         while true {
-            let batch = try rows.elements(in: rest, of: collection, limit: min(1 + found.count, Self.batchMax))
+            let batch = try rows.elements(in: rest, of: collection, limit: min(1 + found.count, Self.elementsPerReadMax))
             guard let last = batch.last else { return .items([.values(found), .integer(1)]) }
             for element in batch {
                 byteCount += element.subkey.count + element.value.count

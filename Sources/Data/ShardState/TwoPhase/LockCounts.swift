@@ -8,7 +8,7 @@ struct LockCounts: Sendable {
     private var readers: [Key: Int] = [:]
     private var writers: [Key: Int] = [:]
     /// The transactions that lock whole databases, which the counts by key do not cover.
-    private var wide: Set<TransactionID> = []
+    private var wholeDatabaseLockers: Set<TransactionID> = []
 
     var isEmpty: Bool { readWriteSets.isEmpty }
 
@@ -16,15 +16,15 @@ struct LockCounts: Sendable {
         guard readWriteSet != ReadWriteSet() else { return }
         invariant(readWriteSets[id] == nil, "a transaction has one set of locks")
         readWriteSets[id] = readWriteSet
-        if !readWriteSet.hasOnlyNamedKeys { wide.insert(id) }
+        if !readWriteSet.hasOnlyNamedKeys { wholeDatabaseLockers.insert(id) }
         adjustCounts(readWriteSet, by: 1)
     }
 
     mutating func remove(of id: TransactionID) {
         guard let readWriteSet = readWriteSets.removeValue(forKey: id) else { return }
-        wide.remove(id)
+        wholeDatabaseLockers.remove(id)
         adjustCounts(readWriteSet, by: -1)
-        invariant(!isEmpty || readers.isEmpty && writers.isEmpty && wide.isEmpty, "no lock outlives its transaction")
+        invariant(!isEmpty || readers.isEmpty && writers.isEmpty && wholeDatabaseLockers.isEmpty, "no lock outlives its transaction")
     }
 
     private mutating func adjustCounts(_ readWriteSet: ReadWriteSet, by change: Int) {
@@ -39,15 +39,17 @@ struct LockCounts: Sendable {
         count(readWriteSet.writes, in: &writers)
     }
 
-    func overlap(_ readWriteSet: ReadWriteSet) -> Bool {
+    func overlaps(_ readWriteSet: ReadWriteSet) -> Bool {
         guard !isEmpty else { return false }
         guard readWriteSet.hasOnlyNamedKeys else { return readWriteSets.values.contains(where: readWriteSet.overlaps) }
         return readWriteSet.writes.contains(where: use) || readWriteSet.reads.contains(where: write)
     }
 
-    func use(_ key: Key) -> Bool { writers[key] != nil || readers[key] != nil || wide.contains { readWriteSets[$0]?.uses(key) ?? false } }
+    func use(_ key: Key) -> Bool {
+        writers[key] != nil || readers[key] != nil || wholeDatabaseLockers.contains { readWriteSets[$0]?.uses(key) ?? false }
+    }
 
-    func write(_ key: Key) -> Bool { writers[key] != nil || wide.contains { readWriteSets[$0]?.writes(key) ?? false } }
+    func write(_ key: Key) -> Bool { writers[key] != nil || wholeDatabaseLockers.contains { readWriteSets[$0]?.writes(key) ?? false } }
 
     func use(_ range: KeyBounds) -> Bool { readWriteSets.values.contains { $0.uses(range) } }
 }

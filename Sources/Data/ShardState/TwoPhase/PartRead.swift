@@ -8,7 +8,7 @@ package import DecreeRows
 /// The answer has a version stamp for each key. If a second read finds the same stamps, the keys did not change in between.
 package struct PartRead: Hashable, Sendable {
     /// When a shard was read.
-    package struct Moment: Hashable, Sendable {
+    package struct ReadPoint: Hashable, Sendable {
         /// The shard's time.
         package let time: UInt64
         package let largestID: UInt64
@@ -22,7 +22,7 @@ package struct PartRead: Hashable, Sendable {
     /// For a read of all keys, the ranges that the coordinator expects this shard to serve.
     package var ranges: [KeyBounds] = []
     /// When the first read happened, if this read validates it.
-    package var since: Moment?
+    package var since: ReadPoint?
     /// Further reads, as of the same slot.
     package var transaction = Transaction(conditions: [], commands: [])
     /// Elements to prefetch from the collections at `keys`.
@@ -40,7 +40,7 @@ package struct PartRead: Hashable, Sendable {
     }
 
     /// A collection within these limits is returned with its elements, since each further read would cost a round trip.
-    private static let smallCollection: (elements: Int, bytes: Int) = (128, 32 << 10)
+    private static let smallCollectionLimits: (elements: Int, bytes: Int) = (128, 32 << 10)
 
     func answer(from rows: some ReadableRows, at time: UInt64, _ interpreter: Interpreter) throws -> Outcome {
         let transfers = interpreter.transfers
@@ -88,11 +88,11 @@ package struct PartRead: Hashable, Sendable {
     private func elements(of key: Key, in rows: some ReadableRows) throws -> Outcome {
         guard try rows.state(of: key)?.kind != nil, let collection = try rows.collection(of: key) else { return .done }
         let withoutElements: Outcome = collection.order.map { .value($0) } ?? .done
-        guard collection.count <= Self.smallCollection.elements else { return withoutElements }
+        guard collection.count <= Self.smallCollectionLimits.elements else { return withoutElements }
         var found: [Bytes] = []
         var range: ElementRange = .all
         var byteCount = 0
-        while byteCount <= Self.smallCollection.bytes, found.count <= 6 * Self.smallCollection.elements {
+        while byteCount <= Self.smallCollectionLimits.bytes, found.count <= 6 * Self.smallCollectionLimits.elements {
             let page = try rows.elements(in: range, of: collection.id, limit: 1 + found.count)
             guard let last = page.last else { return .values(collection.order.map { found + [$0] } ?? found) }
             found += page.flatMap { [$0.subkey, $0.value] }
@@ -104,7 +104,7 @@ package struct PartRead: Hashable, Sendable {
 
 /// A shard's answer to a `PartRead`.
 package struct PartAnswer: Sendable {
-    package let moment: PartRead.Moment
+    package let moment: PartRead.ReadPoint
     package let stamps: [Int64?]
     /// For each key, its row as in `Query.rows`. For a small collection, also all its elements as in `Query.elements`.
     package let rows: [(row: Outcome, elements: Outcome)]
@@ -118,7 +118,7 @@ package struct PartAnswer: Sendable {
         guard case .transaction(let all?) = outcome, all.count == end + read.pages.count, case .integers(let numbers) = all[0],
             numbers.count == 2, case .integers(let stamps) = all[1], stamps.count == read.keys.count, case .items(let items) = all[2]
         else { return nil }
-        moment = PartRead.Moment(time: UInt64(bitPattern: numbers[0] ?? 0), largestID: UInt64(bitPattern: numbers[1] ?? 0))
+        moment = PartRead.ReadPoint(time: UInt64(bitPattern: numbers[0] ?? 0), largestID: UInt64(bitPattern: numbers[1] ?? 0))
         rows = items.compactMap { if case .items(let pair) = $0, pair.count == 2 { (pair[0], pair[1]) } else { nil } }
         self.stamps = stamps
         outcomes = Array(all[3..<end])
@@ -158,7 +158,7 @@ extension PartRead {
         let flags: UInt8 = try reader.read()
         guard flags < 16 else { throw .malformed("the flags of a coordinator's read") }
         if flags & 1 != 0 { holder = try TransactionID(from: &reader) }
-        if flags & 4 != 0 { since = Moment(time: try reader.read(), largestID: try reader.read()) }
+        if flags & 4 != 0 { since = ReadPoint(time: try reader.read(), largestID: try reader.read()) }
         wantsRows = flags & 2 != 0
         keys = try reader.readList()
         ranges = try reader.readList(KeyBounds.init(from:))

@@ -34,7 +34,7 @@ struct Participant {
         let readWriteSet = step.readWriteSet
         let held = deferred.parts.unlock(id)
         let needed = held.map(readWriteSet.subtracting) ?? readWriteSet
-        let isBlocked = held.map { deferred.overlap(needed, holding: $0) } ?? deferred.overlap(needed)
+        let isBlocked = held.map { deferred.overlaps(needed, holding: $0) } ?? deferred.overlaps(needed)
         guard serves(interpreter), id.number > deferred.parts.floor, isBlocked else {
             return try acquire(readWriteSet, in: &deferred.parts, interpreter, rows).outcome
         }
@@ -106,9 +106,9 @@ struct Participant {
         let effects = SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: 0, mutation: .transaction(part.effects), time: part.time,
             answerBytesMax: part.answerBytesMax, workMax: workMax, rules: part.rules)
-        // Set `lastStep` so that the run counts as started, and each write reports its own events. The writes may come from several
+        // Set `lastStepSlot` so that the run counts as started, and each write reports its own events. The writes may come from several
         // clients.
-        var run = CommandRun(effects, slot: slot, CommandProgress(time: part.time, lastStep: slot), workLeft: Int(workMax))
+        var run = CommandStepper(effects, slot: slot, CommandProgress(time: part.time, lastStepSlot: slot), workLeft: Int(workMax))
         if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
         deferred.add(DeferredCommand(effects, slot: slot, run.progress))
         return .failed(.deferred)

@@ -4,7 +4,7 @@ import DecreeInvariants
 /// A shard's parts of cross-shard transactions, and their locks. This is replicated state, stored alongside the rows.
 package struct TransactionParts: Sendable {
     /// The state that was last written to the table's file.
-    package struct Written: Sendable {
+    package struct PersistedState: Sendable {
         fileprivate var states: [TransactionID: OpenTransaction.State]
         fileprivate var floor: UInt64
 
@@ -28,12 +28,12 @@ package struct TransactionParts: Sendable {
     private(set) var locks = LockCounts()
     private var stalled: Set<TransactionID> = []
     /// The parts that changed during the current entry.
-    private var touched: [TransactionID] = []
+    private var changedIDs: [TransactionID] = []
 
     package init(_ parts: [TransactionPart] = [], floor: UInt64 = 0) {
         self.floor = floor
         for part in parts where byID[part.open.id] == nil { self[part.open.id] = part }
-        touched = []
+        changedIDs = []
     }
 
     /// All parts, sorted by id.
@@ -51,18 +51,18 @@ package struct TransactionParts: Sendable {
             if let newValue { locks.add(newValue.open.locks, of: id) }
             if newValue?.open.state == .stalled { stalled.insert(id) } else { stalled.remove(id) }
             byID[id] = newValue
-            touched.append(id)
+            changedIDs.append(id)
         }
     }
 
     /// Whether a transaction whose decision is overdue blocks these keys.
-    package func stall(_ readWriteSet: @autoclosure () -> ReadWriteSet) -> Bool {
+    package func hasStalledLock(_ readWriteSet: @autoclosure () -> ReadWriteSet) -> Bool {
         guard !stalled.isEmpty else { return false }
         let readWriteSet = readWriteSet()
         return stalled.contains { byID[$0]?.open.locks.overlaps(readWriteSet) ?? false }
     }
 
-    func stall(_ range: KeyBounds) -> Bool { stalled.contains { byID[$0]?.open.locks.uses(range) ?? false } }
+    func hasStalledLock(_ range: KeyBounds) -> Bool { stalled.contains { byID[$0]?.open.locks.uses(range) ?? false } }
 
     /// Releases and returns the locks of a transaction that has not prepared.
     mutating func unlock(_ id: TransactionID) -> ReadWriteSet? {
@@ -79,11 +79,11 @@ package struct TransactionParts: Sendable {
         return .outdated(floor: floor)
     }
 
-    mutating func takeTouched() -> [TransactionID] { exchange(&touched, with: []) }
+    mutating func takeChangedIDs() -> [TransactionID] { exchange(&changedIDs, with: []) }
 
     /// Returns the changes since `written`, and updates it. Comparing states is enough, since a part changes only together with its state.
-    package func takeChanges(since written: inout Written) -> Changes {
-        let former = exchange(&written, with: Written(self))
+    package func takeChanges(since written: inout PersistedState) -> Changes {
+        let former = exchange(&written, with: PersistedState(self))
         let ids = Set<TransactionID>(former.states.keys).union(byID.keys)
         let changed = ids.filter { former.states[$0] != written.states[$0] }.sorted()
         return Changes(parts: changed.map { ($0, byID[$0]) }, floor: floor == former.floor ? nil : floor)

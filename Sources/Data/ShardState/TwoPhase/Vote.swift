@@ -36,7 +36,7 @@ package enum Vote: Hashable, Sendable {
 }
 
 /// Tallies votes, for a coordinator or a recovering leader. A transaction commits if and only if every participant prepared it.
-package struct Votes: Hashable, Sendable {
+package struct VoteTally: Hashable, Sendable {
     private let id: TransactionID
     private let participants: [String]
     private var slots: [String: UInt64] = [:]

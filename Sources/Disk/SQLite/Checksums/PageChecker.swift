@@ -15,7 +15,7 @@ final class PageChecker {
     var isCheckpointBeginning = false
     var isLogOpen = false
     /// The commit that is being written to the write-ahead log.
-    private var prepared: (index: Int, pageCount: Int)?
+    private var preparedCommit: (index: Int, pageCount: Int)?
     /// The frame that was read last. A checkpoint writes each page right after reading its frame.
     private var lastReadFrame: Int?
     /// Set between a checkpoint's truncation and its sync. A checkpoint truncates the file only if it copied all frames.
@@ -30,7 +30,7 @@ final class PageChecker {
         if start == 0, bytes.count == Self.pageBytes { return readPage(index + 1, into: bytes, read) }
         // SQLite reads the header's change counter on its own. That decides only whether it keeps its cache, so it is not checked.
         if index == 0, start > 0 { return read(bytes, offset) }
-        guard start + bytes.count <= Self.pageBytes else { return refuse("its header names another page size") }
+        guard start + bytes.count <= Self.pageBytes else { return reportMismatch("its header names another page size") }
         return readPart(from: start, into: bytes) { readPage(index + 1, into: $0, read) }
     }
 
@@ -67,7 +67,7 @@ final class PageChecker {
         }
         guard let index = lastReadFrame.take() else { return SQLiteError.unsupportedCall }
         guard checksums.map.withLock({ $0.frame(index)?.page }) == UInt32(page) else {
-            return refuse("its -shm names the wrong frame for page \(page)")
+            return reportMismatch("its -shm names the wrong frame for page \(page)")
         }
         let code = write()
         if code == SQLITE_OK { checksums.map.withLock { $0.recordCopy(ofFrame: index) } }
@@ -82,7 +82,7 @@ final class PageChecker {
     func syncFile(_ sync: () -> Int32) -> Int32 {
         let code = sync()
         guard exchange(&isCheckpointComplete, with: false), code == SQLITE_OK else { return code }
-        return Self.code { () throws(StorageError) in try checksums.settle() }
+        return Self.code { () throws(StorageError) in try checksums.recordFullCheckpoint() }
     }
 
     // MARK: The write-ahead log
@@ -102,7 +102,7 @@ final class PageChecker {
         guard code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
         guard let version = checksums.map.withLock({ $0.frame(index) }),
             version.checksum == PageChecksum.of(UnsafeRawBufferPointer(bytes), page: Int(version.page))
-        else { return refuse(frame: index) }
+        else { return reportMismatch(frame: index) }
         lastReadFrame = index
         return code
     }
@@ -110,7 +110,7 @@ final class PageChecker {
     /// Verifies all frames before a checkpoint copies any. Stopping at a bad frame would leave half a commit in the file, whereas not
     /// starting leaves an older state, from which the ledger can be replayed.
     private func checkUncopiedFrames(_ read: Read) -> Int32 {
-        let (start, versions) = checksums.map.withLock { $0.uncopied }
+        let (start, versions) = checksums.map.withLock { $0.uncheckpointedFrames }
         return withUnsafeTemporaryAllocation(byteCount: Self.framesPerRead * LogLayout.frameBytes, alignment: 8) { chunk in
             for (number, version) in versions.enumerated() {
                 let offset = number % Self.framesPerRead * LogLayout.frameBytes
@@ -119,7 +119,9 @@ final class PageChecker {
                     guard code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
                 }
                 let page = UnsafeRawBufferPointer(rebasing: chunk[offset + LogLayout.frameHeaderBytes..<offset + LogLayout.frameBytes])
-                guard version.checksum == PageChecksum.of(page, page: Int(version.page)) else { return refuse(frame: start + number) }
+                guard version.checksum == PageChecksum.of(page, page: Int(version.page)) else {
+                    return reportMismatch(frame: start + number)
+                }
             }
             return SQLITE_OK
         }
@@ -134,7 +136,7 @@ final class PageChecker {
             return code == SQLITE_OK && header.pageCount > 0 ? prepareCommit(through: index, pageCount: header.pageCount) : code
         case .page(let index):
             guard let page = checksums.map.withLock({ $0.frame(index)?.page }) else {
-                return refuse("another program has changed its -wal")
+                return reportMismatch("another program has changed its -wal")
             }
             return record(bytes, of: page, inFrame: index)
         case .fragment: return SQLITE_OK
@@ -143,13 +145,14 @@ final class PageChecker {
 
     private func record(_ bytes: UnsafeRawBufferPointer, of page: UInt32, inFrame index: Int) -> Int32 {
         let version = PageVersion(page: page, checksum: PageChecksum.of(bytes, page: Int(page)))
-        return checksums.map.withLock { $0.recordFrame(index, version) } ? SQLITE_OK : refuse("another program has changed its -wal")
+        return checksums.map.withLock { $0.recordFrame(index, version) }
+            ? SQLITE_OK : reportMismatch("another program has changed its -wal")
     }
 
     /// Makes a commit's checksums durable before its last frame is written. So any program may checkpoint the commit, even after a crash.
     private func prepareCommit(through index: Int, pageCount: Int) -> Int32 {
-        prepared = (index, pageCount)
-        let versions = checksums.map.withLock { $0.uncommitted(through: index) }
+        preparedCommit = (index, pageCount)
+        let versions = checksums.map.withLock { $0.uncommittedVersions(through: index) }
         return Self.code { () throws(StorageError) in
             try checksums.store.withLock { (store) throws(StorageError) in try store?.prepare(versions, pageCount: pageCount) }
         }
@@ -158,12 +161,12 @@ final class PageChecker {
     /// Starts a write transaction, and drops any frames that a failed one left.
     func beginTransaction() {
         isCheckpointBeginning = false
-        prepared = nil
+        preparedCommit = nil
         checksums.map.withLock { $0.dropUncommitted() }
     }
 
     func recordCommit() {
-        guard let (index, pageCount) = prepared.take() else { return }
+        guard let (index, pageCount) = preparedCommit.take() else { return }
         checksums.map.withLock { $0.commit(through: index, pageCount: pageCount) }
         checksums.store.withLock { $0?.commit() }
     }
@@ -171,14 +174,14 @@ final class PageChecker {
     /// Records that SQLite restarts the log. It does that only after a complete checkpoint, which may have been another program's.
     private func restartLog() -> Int32 {
         Self.code { () throws(StorageError) in
-            try checksums.settle()
+            try checksums.recordFullCheckpoint()
             checksums.map.withLock { $0.restartLog() }
         }
     }
 
-    private func refuse(frame index: Int) -> Int32 { refuse("frame \(index + 1) of its -wal does not match its sum") }
+    private func reportMismatch(frame index: Int) -> Int32 { reportMismatch("frame \(index + 1) of its -wal does not match its sum") }
 
-    private func refuse(_ problem: String) -> Int32 {
+    private func reportMismatch(_ problem: String) -> Int32 {
         checksums.recordMismatch(problem)
         return SQLiteError.pageMismatch
     }

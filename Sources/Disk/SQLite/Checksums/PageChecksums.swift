@@ -8,7 +8,7 @@ package protocol PageChecksumStore: Sendable {
     /// Records that the prepared commit happened.
     mutating func commit()
     /// Records that the database file durably holds all commits.
-    mutating func settle(_ map: PageMap) throws(StorageError)
+    mutating func recordFullCheckpoint(_ map: PageMap) throws(StorageError)
 }
 
 /// The page checksums of one database. All of a process's connections to it share them, on any thread.
@@ -43,12 +43,12 @@ package final class PageChecksums: Sendable {
     }
 
     /// Records a checkpoint that copied all frames and synced the file.
-    package func settle() throws(StorageError) {
+    package func recordFullCheckpoint() throws(StorageError) {
         let settled = map.withLock { map in
-            map.settle()
+            map.recordFullCheckpoint()
             return map
         }
-        try store.withLock { (store) throws(StorageError) in try store?.settle(settled) }
+        try store.withLock { (store) throws(StorageError) in try store?.recordFullCheckpoint(settled) }
     }
 
     func recordMismatch(ofPage page: Int) { recordMismatch("page \(page) does not match its sum") }

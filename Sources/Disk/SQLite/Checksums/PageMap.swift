@@ -17,7 +17,7 @@ package struct PageMap: Sendable {
     private struct Frame {
         let version: PageVersion
         /// Whether a checkpoint of this process wrote the frame into the database file.
-        var isCopied = false
+        var isCheckpointed = false
     }
 
     /// The checksums of the file's pages, starting with page 1.
@@ -25,16 +25,16 @@ package struct PageMap: Sendable {
     /// The size of the database in pages, as of its last commit.
     package private(set) var pageCount: Int
     private var frames: [Frame]
-    private(set) var committedCount: Int
+    private(set) var committedFrameCount: Int
     /// How many frames are known to be in the database file.
-    private var settledCount = 0
+    private var checkpointedFrameCount = 0
 
     /// Creates a map from the page checksums as of the last commit, and the committed frames.
     package init(checksums: [UInt32], frames: [PageVersion] = []) {
         stored = checksums
         pageCount = checksums.count
         self.frames = frames.map { Frame(version: $0) }
-        committedCount = frames.count
+        committedFrameCount = frames.count
     }
 
     /// Creates a map that learns each checksum from the first read of its page.
@@ -51,16 +51,16 @@ package struct PageMap: Sendable {
             if stored[page - 1] == checksum { return true }
         }
         // Another program's checkpoint may have copied a frame.
-        for frame in frames[settledCount...].reversed() where frame.version.page == page {
+        for frame in frames[checkpointedFrameCount...].reversed() where frame.version.page == page {
             if frame.version.checksum == checksum { return true }
-            if frame.isCopied { break }
+            if frame.isCheckpointed { break }
         }
         return false
     }
 
     /// Whether no checkpoint, of this process or another, can be changing the page.
     func isPageStable(_ page: Int) -> Bool {
-        page <= min(pageCount, stored.count) && !frames[settledCount...].contains { $0.version.page == page }
+        page <= min(pageCount, stored.count) && !frames[checkpointedFrameCount...].contains { $0.version.page == page }
     }
 
     /// Records a write of a database that has no write-ahead log.
@@ -81,41 +81,42 @@ package struct PageMap: Sendable {
 
     /// Records a written frame. Returns false if another program changed the write-ahead log.
     mutating func recordFrame(_ index: Int, _ version: PageVersion) -> Bool {
-        guard (committedCount...frames.count).contains(index) else { return false }
+        guard (committedFrameCount...frames.count).contains(index) else { return false }
         if index == frames.count { frames.append(Frame(version: version)) } else { frames[index] = Frame(version: version) }
         return true
     }
 
     /// The frames that the next checkpoint may copy, and the index of the first.
-    var uncopied: (start: Int, versions: [PageVersion]) {
-        let start = frames[settledCount..<committedCount].lastIndex(where: \.isCopied).map { $0 + 1 } ?? settledCount
-        return (start, frames[start..<committedCount].map(\.version))
+    var uncheckpointedFrames: (start: Int, versions: [PageVersion]) {
+        let start =
+            frames[checkpointedFrameCount..<committedFrameCount].lastIndex(where: \.isCheckpointed).map { $0 + 1 } ?? checkpointedFrameCount
+        return (start, frames[start..<committedFrameCount].map(\.version))
     }
 
-    func uncommitted(through index: Int) -> [PageVersion] { frames[committedCount...index].map(\.version) }
+    func uncommittedVersions(through index: Int) -> [PageVersion] { frames[committedFrameCount...index].map(\.version) }
 
-    mutating func dropUncommitted() { frames.removeLast(frames.count - committedCount) }
+    mutating func dropUncommitted() { frames.removeLast(frames.count - committedFrameCount) }
 
     mutating func commit(through index: Int, pageCount: Int) {
-        committedCount = index + 1
+        committedFrameCount = index + 1
         self.pageCount = pageCount
     }
 
     mutating func recordCopy(ofFrame index: Int) {
-        frames[index].isCopied = true
+        frames[index].isCheckpointed = true
         store(frames[index].version.checksum, of: Int(frames[index].version.page))
     }
 
     /// Records a checkpoint that copied all frames.
-    mutating func settle() {
-        stored.apply(frames[settledCount..<committedCount].lazy.map(\.version), pageCount: pageCount)
-        settledCount = committedCount
+    mutating func recordFullCheckpoint() {
+        stored.apply(frames[checkpointedFrameCount..<committedFrameCount].lazy.map(\.version), pageCount: pageCount)
+        checkpointedFrameCount = committedFrameCount
     }
 
     mutating func restartLog() {
         frames = []
-        committedCount = 0
-        settledCount = 0
+        committedFrameCount = 0
+        checkpointedFrameCount = 0
     }
 
     private mutating func store(_ checksum: UInt32, of page: Int) {

@@ -10,45 +10,45 @@ struct CheckpointGuard {
     /// Calls `xShmLock` of the underlying file.
     typealias Lock = (_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32
 
-    private static let guarded = mask(LogIndex.firstReadLock) | mask(SQLITE_SHM_NLOCK - 1)
-    private static let writeAndCheckpoint = mask(LogIndex.writeLock) | mask(LogIndex.checkpointLock)
+    private static let guardedLocks = mask(LogIndex.firstReadLock) | mask(SQLITE_SHM_NLOCK - 1)
+    private static let writeAndCheckpointLocks = mask(LogIndex.writeLock) | mask(LogIndex.checkpointLock)
 
     // Bit masks, with one bit for each lock.
-    private var held: Int32 = 0
+    private var heldLocks: Int32 = 0
     private var heldExclusivelyBySQLite: Int32 = 0
 
     /// Carries out SQLite's call of `xShmLock`.
     mutating func perform(_ first: Int32, count: Int32, flags: Int32, _ lock: Lock) -> Int32 {
         let locks = Self.mask(first, count: count)
-        if held & locks != 0 {
+        if heldLocks & locks != 0 {
             // Skip the call: a connection's shared locks are not counted, so SQLite's unlock would drop the guard's lock.
             if flags & SQLITE_SHM_SHARED != 0 { return SQLITE_OK }
             // Yield the lock only while the write or checkpoint lock keeps others out. Without them, SQLite is beginning a read, and will
             // take another lock.
-            guard heldExclusivelyBySQLite & Self.writeAndCheckpoint != 0 else { return SQLITE_BUSY }
+            guard heldExclusivelyBySQLite & Self.writeAndCheckpointLocks != 0 else { return SQLITE_BUSY }
             release(locks, lock)
         }
         let code = lock(first, count, flags)
         if flags == SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE, code == SQLITE_OK { heldExclusivelyBySQLite |= locks }
         if flags & SQLITE_SHM_UNLOCK != 0 { heldExclusivelyBySQLite &= ~locks }
-        takeMissing(lock)
+        acquireMissingLocks(lock)
         return code
     }
 
     /// Releases the guard's locks. SQLite's VFS does not, if a connection unmaps the index while the process has other connections.
-    mutating func releaseAll(_ lock: Lock) { release(Self.guarded, lock) }
+    mutating func releaseAll(_ lock: Lock) { release(Self.guardedLocks, lock) }
 
     /// Takes the guarded locks that are not held. If a reader briefly holds one exclusively, the connection's next call tries again.
-    private mutating func takeMissing(_ lock: Lock) {
-        var missing = Self.guarded & ~held & ~heldExclusivelyBySQLite
+    private mutating func acquireMissingLocks(_ lock: Lock) {
+        var missing = Self.guardedLocks & ~heldLocks & ~heldExclusivelyBySQLite
         while let number = Self.removeFirst(from: &missing) {
-            if lock(number, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED) == SQLITE_OK { held |= Self.mask(number) }
+            if lock(number, 1, SQLITE_SHM_LOCK | SQLITE_SHM_SHARED) == SQLITE_OK { heldLocks |= Self.mask(number) }
         }
     }
 
     private mutating func release(_ locks: Int32, _ lock: Lock) {
-        var rest = held & locks
-        held &= ~locks
+        var rest = heldLocks & locks
+        heldLocks &= ~locks
         while let number = Self.removeFirst(from: &rest) { _ = lock(number, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED) }
     }
 

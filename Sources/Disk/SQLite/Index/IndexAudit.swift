@@ -35,13 +35,13 @@ struct IndexAudit {
     mutating func run() throws(StorageError) -> LogIndexVerdict {
         guard map(region: 0) else { return .intact }
         for _ in 0..<Self.attemptsMax {
-            let copiedCount = index.copiedCount
+            let checkpointedFrameCount = index.checkpointedFrameCount
             guard let header = index.header else { continue }
-            if try matchesLog(header, copiedCount: copiedCount) {
+            if try matchesLog(header, checkpointedFrameCount: checkpointedFrameCount) {
                 return try hasCommit(behind: header) && isLatest(header) ? .lacksCommit : .intact
             }
             // Retry if the log was restarted meanwhile, or the index was rebuilt.
-            if index.header?.salt == header.salt, index.copiedCount >= copiedCount { return .damaged }
+            if index.header?.salt == header.salt, index.checkpointedFrameCount >= checkpointedFrameCount { return .damaged }
         }
         return .intact
     }
@@ -54,7 +54,7 @@ struct IndexAudit {
         return true
     }
 
-    private mutating func matchesLog(_ header: LogIndex.Header, copiedCount: Int) throws(StorageError) -> Bool {
+    private mutating func matchesLog(_ header: LogIndex.Header, checkpointedFrameCount: Int) throws(StorageError) -> Bool {
         var frames: [LogLayout.FrameHeader] = []
         for frame in 0..<header.frameCount {
             frames.append(
@@ -62,12 +62,12 @@ struct IndexAudit {
             guard frames[frame].salt == header.salt, frames[frame].page > 0 else { return false }
         }
         guard (0...LogIndex.region(ofFrame: frames.count - 1)).allSatisfy({ map(region: $0) }) else { return false }
-        guard index.findsNewestFrames(of: frames.map(\.page), from: copiedCount) else { return false }
-        return try fileHas(first: copiedCount, of: frames)
+        guard index.findsNewestFrames(of: frames.map(\.page), from: checkpointedFrameCount) else { return false }
+        return try databaseFileContains(first: checkpointedFrameCount, of: frames)
     }
 
     /// Whether the database file has the first `count` frames. A checkpoint skips a frame if its page has a later frame, or was truncated.
-    private func fileHas(first count: Int, of frames: [LogLayout.FrameHeader]) throws(StorageError) -> Bool {
+    private func databaseFileContains(first count: Int, of frames: [LogLayout.FrameHeader]) throws(StorageError) -> Bool {
         var seen: Set<UInt32> = []
         var pageCount = Int.max
         for (frame, header) in frames.enumerated().reversed() {

@@ -45,13 +45,14 @@ final class IndexChecker {
 
     /// Whether the index finds all the frames that this process knows. It reads no file, so it is also false if an earlier process copied
     /// some of them.
-    var isWholeIndexRight: Bool {
+    var isIndexConsistent: Bool {
         let known = log.state.withLock { $0 }
-        guard let header = index.header, let salt = known.salt, known.committedCount > 0 else { return true }
+        guard let header = index.header, let salt = known.salt, known.committedFrameCount > 0 else { return true }
         guard header.salt == salt else { return LogLayout.isSalt(header.salt, laterThan: salt) }
-        let copiedCount = index.copiedCount
-        return header.frameCount >= known.committedCount && known.uncopied.allSatisfy { $0.frame >= copiedCount }
-            && index.findsNewestFrames(of: known.frames.prefix(known.committedCount).map(\.page), from: copiedCount)
+        let checkpointedFrameCount = index.checkpointedFrameCount
+        return header.frameCount >= known.committedFrameCount
+            && known.uncheckpointedFrames.allSatisfy { $0.frame >= checkpointedFrameCount }
+            && index.findsNewestFrames(of: known.frames.prefix(known.committedFrameCount).map(\.page), from: checkpointedFrameCount)
     }
 
     /// The number of frames after which SQLite appends. Nil if it has yet to rebuild the index.
@@ -62,14 +63,14 @@ final class IndexChecker {
     /// Call this when SQLite has taken a read lock. SQLite retries if the header changes around this call, so the header that is read here
     /// is its snapshot.
     func beginReading() -> Int32 {
-        let known = log.state.withLock { (salt: $0.salt, frameCount: $0.committedCount) }
+        let known = log.state.withLock { (salt: $0.salt, frameCount: $0.committedFrameCount) }
         snapshot = index.header
         guard let snapshot, let salt = known.salt, known.frameCount > 0 else { return SQLITE_OK }
         // Check for an outdated header now: it causes no read if the connection has cached the pages of that time.
-        if snapshot.salt == salt { return snapshot.frameCount < known.frameCount ? refuse() : SQLITE_OK }
+        if snapshot.salt == salt { return snapshot.frameCount < known.frameCount ? reportMismatch() : SQLITE_OK }
         if LogLayout.isSalt(snapshot.salt, laterThan: salt) { return SQLITE_OK }
-        let (code, inFile) = NonblockingReads.waiting(saltOfLog)
-        return inFile == salt ? refuse() : code
+        let (code, inFile) = NonblockingReads.allowingBlocking(saltOfLog)
+        return inFile == salt ? reportMismatch() : code
     }
 
     func endReading() { snapshot = nil }
@@ -103,24 +104,24 @@ final class IndexChecker {
     func didReadFile(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
         let (number, start) = offset.quotientAndRemainder(dividingBy: LogLayout.pageBytes)
         guard let snapshot, start + bytes.count <= LogLayout.pageBytes else { return SQLITE_OK }
-        if case let code = learnFrames(), code != SQLITE_OK { return code }
-        let (uncopied, isOvertaken) = log.state.withLock { state -> (Int?, Bool) in
+        if case let code = loadUnknownFrameHeaders(), code != SQLITE_OK { return code }
+        let (uncheckpointedFrames, isOvertaken) = log.state.withLock { state -> (Int?, Bool) in
             guard state.salt == snapshot.salt else { return (nil, false) }
             let (frame, isOvertaken) = expectedFrame(of: UInt32(truncatingIfNeeded: number + 1), having: nil, state, snapshot)
-            return (frame.flatMap { state.frames[$0].isCopied ? nil : $0 }, isOvertaken)
+            return (frame.flatMap { state.frames[$0].isCheckpointed ? nil : $0 }, isOvertaken)
         }
-        if isOvertaken { return refuse() }
-        guard let uncopied else { return SQLITE_OK }
+        if isOvertaken { return reportMismatch() }
+        guard let uncheckpointedFrames else { return SQLITE_OK }
         // Another program's checkpoint may have copied the frame. The log may even have been restarted since.
-        let (code, isSame) = compare(bytes, withFrame: uncopied, from: start)
-        return isSame || code != SQLITE_OK || index.header?.salt != snapshot.salt ? code : refuse()
+        let (code, isSame) = compare(bytes, withFrame: uncheckpointedFrames, from: start)
+        return isSame || code != SQLITE_OK || index.header?.salt != snapshot.salt ? code : reportMismatch()
     }
 
     func willReadLog(at offset: Int) -> Int32 {
         let (frame, start) = LogLayout.position(at: offset)
         // SQLite reads a frame's header only to compute its own checksum, so this read is not checked.
         guard start >= LogLayout.frameHeaderBytes else { return SQLITE_OK }
-        if case let code = learnFrames(), code != SQLITE_OK { return code }
+        if case let code = loadUnknownFrameHeaders(), code != SQLITE_OK { return code }
         guard let snapshot else { return SQLITE_OK }
         let isRight = log.state.withLock { state in
             guard state.salt == snapshot.salt, frame < state.frames.count else { return true }
@@ -131,7 +132,7 @@ final class IndexChecker {
             }
             return index.page(ofFrame: frame) ?? page == page && expectedFrame(of: page, having: frame, state, snapshot).frame == frame
         }
-        return isRight ? SQLITE_OK : refuse()
+        return isRight ? SQLITE_OK : reportMismatch()
     }
 
     /// Returns the frame from which SQLite should read `page`. SQLite does not tell its VFS about a rollback, so a writer may skip its
@@ -141,7 +142,7 @@ final class IndexChecker {
     ) {
         guard isWriting else { return state.frame(of: page, before: snapshot.frameCount) }
         var frame = state.frame(of: page, before: .max).frame
-        while let own = frame, own >= state.committedCount, own != chosen {
+        while let own = frame, own >= state.committedFrameCount, own != chosen {
             firstIgnoredFrame = min(firstIgnoredFrame, own)
             frame = state.frame(of: page, before: own).frame
         }
@@ -162,23 +163,23 @@ final class IndexChecker {
 
     /// Checks and records a frame that is about to be written. `header` is nil if a transaction overwrites the page in one of its frames.
     private func willWrite(_ frame: Int, _ header: LogLayout.FrameHeader?) -> Int32 {
-        if case let code = learnFrames(), code != SQLITE_OK { return code }
+        if case let code = loadUnknownFrameHeaders(), code != SQLITE_OK { return code }
         let isRight = log.state.withLock { state in
             guard let snapshot, state.salt == snapshot.salt, frame <= state.frames.count else { return true }
-            guard frame >= state.committedCount, frame <= firstIgnoredFrame else { return false }
+            guard frame >= state.committedFrameCount, frame <= firstIgnoredFrame else { return false }
             guard let header else { return frame == state.frames.count || index.page(ofFrame: frame) == state.frames[frame].page }
-            state.keepFirst(frame)
+            state.truncate(frame)
             state.append(header)
             firstIgnoredFrame = .max
             return true
         }
-        return isRight ? SQLITE_OK : refuse()
+        return isRight ? SQLITE_OK : reportMismatch()
     }
 
     func writeFile(at offset: Int, _ write: () -> Int32) -> Int32 {
         guard let frame = lastReadFrame.take() else { return write() }
         // The checkpoint's lock keeps the log from being restarted.
-        guard log.state.withLock({ Int($0.frames[frame].page) }) == offset / LogLayout.pageBytes + 1 else { return refuse() }
+        guard log.state.withLock({ Int($0.frames[frame].page) }) == offset / LogLayout.pageBytes + 1 else { return reportMismatch() }
         let code = write()
         if code == SQLITE_OK { log.state.withLock { $0.recordCopy(ofFrame: frame) } }
         return code
@@ -186,13 +187,13 @@ final class IndexChecker {
 
     /// Checks that all frames are in the database file, since SQLite is about to drop them. `salt` is nil if it truncates the log.
     func willRestartLog(salt: UInt64?) -> Int32 {
-        if isDamaged { return refuse() }
-        let (former, uncopied) = log.state.withLock { ($0.salt, $0.uncopied) }
-        if !uncopied.isEmpty {
+        if isDamaged { return reportMismatch() }
+        let (former, uncheckpointedFrames) = log.state.withLock { ($0.salt, $0.uncheckpointedFrames) }
+        if !uncheckpointedFrames.isEmpty {
             let (code, inFile) = saltOfLog()
             guard code == SQLITE_OK else { return code }
             // If the salt differs, another program has already dropped them.
-            if inFile == former, case let code = requireInFile(uncopied), code != SQLITE_OK { return code }
+            if inFile == former, case let code = verifyFramesAreCheckpointed(uncheckpointedFrames), code != SQLITE_OK { return code }
         }
         log.state.withLock { $0.restart(salt: salt) }
         if snapshot != nil { snapshot = salt.map { LogIndex.Header(salt: $0, frameCount: 0) } }
@@ -200,13 +201,13 @@ final class IndexChecker {
         return SQLITE_OK
     }
 
-    private func requireInFile(_ frames: [(frame: Int, page: UInt32)]) -> Int32 {
+    private func verifyFramesAreCheckpointed(_ frames: [(frame: Int, page: UInt32)]) -> Int32 {
         withUnsafeTemporaryAllocation(byteCount: LogLayout.pageBytes, alignment: 8) { bytes in
             for (frame, page) in frames {
                 let read = readFile(bytes, (Int(page) - 1) * LogLayout.pageBytes)
-                guard Self.isRead(read) else { return read }
+                guard Self.isSuccessfulRead(read) else { return read }
                 let (code, isSame) = compare(UnsafeRawBufferPointer(bytes), withFrame: frame, from: 0)
-                guard isSame else { return code == SQLITE_OK ? refuse() : code }
+                guard isSame else { return code == SQLITE_OK ? reportMismatch() : code }
             }
             return SQLITE_OK
         }
@@ -215,8 +216,8 @@ final class IndexChecker {
     // MARK: The log itself
 
     /// Reads the headers of the snapshot's frames that an earlier process or another program wrote.
-    private func learnFrames() -> Int32 {
-        if isDamaged { return refuse() }
+    private func loadUnknownFrameHeaders() -> Int32 {
+        if isDamaged { return reportMismatch() }
         guard let snapshot, snapshot.frameCount > 0 else { return SQLITE_OK }
         while true {
             let (knownCount, version) = log.state.withLock { ($0.salt == snapshot.salt ? $0.frames.count : 0, $0.version) }
@@ -226,7 +227,7 @@ final class IndexChecker {
             for frame in knownCount..<snapshot.frameCount {
                 let (code, header) = read(LogLayout.frameHeaderBytes, at: LogLayout.offset(ofFrame: frame), LogLayout.FrameHeader.init)
                 guard let header else { return code }
-                guard header.salt == snapshot.salt else { return index.header?.salt == snapshot.salt ? refuse() : SQLITE_OK }
+                guard header.salt == snapshot.salt else { return index.header?.salt == snapshot.salt ? reportMismatch() : SQLITE_OK }
                 headers.append(header)
             }
             log.state.withLock { state in
@@ -253,15 +254,15 @@ final class IndexChecker {
     private func read<Value>(_ count: Int, at offset: Int, _ decode: (UnsafeRawBufferPointer) -> Value) -> (code: Int32, Value?) {
         withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { bytes in
             let code = readLog(bytes, offset)
-            return Self.isRead(code) ? (SQLITE_OK, decode(UnsafeRawBufferPointer(bytes))) : (code, nil)
+            return Self.isSuccessfulRead(code) ? (SQLITE_OK, decode(UnsafeRawBufferPointer(bytes))) : (code, nil)
         }
     }
 
-    private static func isRead(_ code: Int32) -> Bool { code == SQLITE_OK || code == SQLiteError.shortRead }
+    private static func isSuccessfulRead(_ code: Int32) -> Bool { code == SQLITE_OK || code == SQLiteError.shortRead }
 
     private var isDamaged: Bool { log.isIndexDamaged.load(ordering: .relaxed) }
 
-    private func refuse() -> Int32 {
+    private func reportMismatch() -> Int32 {
         log.isIndexDamaged.store(true, ordering: .relaxed)
         index.invalidate()
         guard let checksums else { return SQLiteError.indexMismatch }

@@ -9,63 +9,65 @@ final class LogFrames: Sendable {
         /// The index of the previous frame of the same page, or -1.
         fileprivate let previous: Int32
         /// Whether a checkpoint of this process wrote the frame into the database file.
-        var isCopied = false
+        var isCheckpointed = false
     }
 
     struct State {
         /// The log's salt, which changes at each restart of the log. Nil while nothing is known of the log.
         private(set) var salt: UInt64?
         private(set) var frames: [Frame] = []
-        private(set) var committedCount = 0
+        private(set) var committedFrameCount = 0
         /// Incremented on each change, so that a thread can read the log without the lock, and then detect a concurrent change.
         private(set) var version = 0
-        private var newest: [UInt32: Int32] = [:]
+        private var newestFrameByPage: [UInt32: Int32] = [:]
 
         mutating func restart(salt: UInt64?) {
             self.salt = salt
             frames.removeAll(keepingCapacity: frames.count < LogFrames.framesKeptMax && salt != nil)
-            newest.removeAll(keepingCapacity: frames.capacity > 0)
-            committedCount = 0
+            newestFrameByPage.removeAll(keepingCapacity: frames.capacity > 0)
+            committedFrameCount = 0
             version += 1
         }
 
         mutating func append(_ header: LogLayout.FrameHeader) {
-            let previous = newest.updateValue(Int32(truncatingIfNeeded: frames.count), forKey: header.page) ?? -1
+            let previous = newestFrameByPage.updateValue(Int32(truncatingIfNeeded: frames.count), forKey: header.page) ?? -1
             frames.append(Frame(page: header.page, pageCount: UInt32(header.pageCount), previous: previous))
             version += 1
         }
 
-        mutating func keepFirst(_ count: Int) {
+        mutating func truncate(_ count: Int) {
             while frames.count > count, let last = frames.popLast() {
-                newest[last.page] = last.previous < 0 ? nil : last.previous
+                newestFrameByPage[last.page] = last.previous < 0 ? nil : last.previous
                 version += 1
             }
         }
 
         /// Marks the first `frameCount` frames as committed, and drops the uncommitted ones after them.
         mutating func commit(frameCount: Int) {
-            keepFirst(max(frameCount, committedCount))
-            committedCount = frames.count
+            truncate(max(frameCount, committedFrameCount))
+            committedFrameCount = frames.count
         }
 
-        mutating func recordCopy(ofFrame frame: Int) { frames[frame].isCopied = true }
+        mutating func recordCopy(ofFrame frame: Int) { frames[frame].isCheckpointed = true }
 
         /// Returns the page's newest frame before `end`, and whether a later frame of it was already copied to the database file.
         func frame(of page: UInt32, before end: Int) -> (frame: Int?, isOvertaken: Bool) {
-            var (frame, isOvertaken) = (Int(newest[page] ?? -1), false)
+            var (frame, isOvertaken) = (Int(newestFrameByPage[page] ?? -1), false)
             while frame >= end {
-                isOvertaken = isOvertaken || frames[frame].isCopied
+                isOvertaken = isOvertaken || frames[frame].isCheckpointed
                 frame = Int(frames[frame].previous)
             }
             return (frame < 0 ? nil : frame, isOvertaken)
         }
 
         /// The frames that the database file still needs, and that no checkpoint of this process has copied.
-        var uncopied: [(frame: Int, page: UInt32)] {
-            guard let pageCount = frames.prefix(committedCount).last?.pageCount else { return [] }
-            return (0..<committedCount).compactMap { index in
+        var uncheckpointedFrames: [(frame: Int, page: UInt32)] {
+            guard let pageCount = frames.prefix(committedFrameCount).last?.pageCount else { return [] }
+            return (0..<committedFrameCount).compactMap { index in
                 let page = frames[index].page
-                guard !frames[index].isCopied, page <= pageCount, frame(of: page, before: committedCount).frame == index else { return nil }
+                guard !frames[index].isCheckpointed, page <= pageCount, frame(of: page, before: committedFrameCount).frame == index else {
+                    return nil
+                }
                 return (index, page)
             }
         }

@@ -49,7 +49,7 @@ struct LogIndex {
     }
 
     /// How many frames SQLite considers checkpointed. It reads their pages from the database file.
-    var copiedCount: Int { Int((regions.first ?? nil)?[2 * Self.headerWords] ?? 0) }
+    var checkpointedFrameCount: Int { Int((regions.first ?? nil)?[2 * Self.headerWords] ?? 0) }
 
     static func region(ofFrame frame: Int) -> Int { (prefixWords + frame) / pageWordsPerRegion }
 

@@ -28,11 +28,11 @@ package struct ReplicaDirectory: Hashable, Sendable {
         self.createsReplicaAsWitness = createsReplicaAsWitness
     }
 
-    /// Whether the ledger file is missing or empty although the directory has a table file or the ledger's `-end` file (`LedgerMark`). That
+    /// Whether the ledger file is missing or empty although the directory has a table file or the ledger's `-end` file (`LedgerEndMarker`). That
     /// proves that the ledger was lost, since a replica syncs its ledger before it creates either.
     package static func hasLostLedger(_ directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: ledgerPath(directory)) ?? 0 == 0 else { return false }
-        if try fileSystem.byteCount(of: markPath(ofLedger: ledgerPath(directory))) != nil { return true }
+        if try fileSystem.byteCount(of: endMarkerPath(ofLedger: ledgerPath(directory))) != nil { return true }
         return try TableFiles(directory, fileSystem).hasOrHadTableFile()
     }
 
@@ -47,7 +47,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
 
     static func ledgerPath(_ directory: String) -> String { directory + "/ledger.sqlite" }
 
-    static func markPath(ofLedger path: String) -> String { path + "-end" }
+    static func endMarkerPath(ofLedger path: String) -> String { path + "-end" }
 
     static func tablePath(_ directory: String, generation: UInt64) -> String {
         directory + "/" + tableFileName(generation: generation)

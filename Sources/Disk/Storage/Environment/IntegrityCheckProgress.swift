@@ -49,7 +49,7 @@ final class IntegrityCheckReporter: Sendable {
 
     /// Reports that a repair begins, whose copy needs `spaceBytes`. Throws if the progress handler aborts it, or the disk lacks the space.
     func beginRepair(needing spaceBytes: UInt64, beside copyPath: String, _ environment: StorageEnvironment) throws(StorageError) {
-        try announce()
+        try reportProgress()
         let needed = spaceBytes + environment.limits.diskReserve.freeBytesToOpenDatabases
         guard let free = environment.fileSystem.freeBytes(in: FileSystem.parentDirectory(of: copyPath)), free < needed else { return }
         throw .lacksSpace(toRepair: path, byteCount: needed - free)
@@ -59,8 +59,8 @@ final class IntegrityCheckReporter: Sendable {
     /// before or during the check.
     func runCheck<Value>(_ connection: borrowing Connection, _ check: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         guard progressHandler != nil else { return try check() }
-        try announce()
-        connection.admitReads { [self] in (try? recordRead(ofBytes: $0)) != nil }
+        try reportProgress()
+        connection.restrictReads { [self] in (try? recordRead(ofBytes: $0)) != nil }
         let result = Result(catching: check)
         // If the check was aborted, discard its result: we abort it by failing a read, which SQLite misreports as damage to the table.
         try recordRead(ofBytes: 0)
@@ -68,7 +68,7 @@ final class IntegrityCheckReporter: Sendable {
     }
 
     /// Reports the progress so far, and throws `interrupted` if the handler returns false.
-    func announce() throws(StorageError) {
+    func reportProgress() throws(StorageError) {
         state.withLock { report(&$0) }
         try recordRead(ofBytes: 0)
     }

@@ -70,7 +70,7 @@ extension FileSystem {
         }
     }
 
-    func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError) {
+    func startWriteback(_ path: String, upTo end: UInt64) throws(StorageError) {
         let windowBytes = 8 << 20
         let start = max(Int(end) - windowBytes, 0)
         try Self.withOpenFile(path, O_WRONLY) { (descriptor) throws(StorageError) in

@@ -51,7 +51,7 @@ struct FileSystem: StorageFileSystem {
         }
     }
 
-    func tryLink(_ path: String, as other: String) { _ = link(path, other) }
+    func tryHardLink(_ path: String, as other: String) { _ = link(path, other) }
 
     func smallFile(_ path: String) -> any SmallFile { OpenSmallFile(path: path) }
 

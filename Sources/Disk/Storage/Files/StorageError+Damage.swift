@@ -10,7 +10,7 @@ extension StorageError {
 
     static func lostLedger(_ path: String) -> StorageError { .ledgerLost(path, "it is missing or empty") }
 
-    static func openRowDamaged(_ path: String, at slot: Slot) -> StorageError {
+    static func undecidedRowDamaged(_ path: String, at slot: Slot) -> StorageError {
         .ledgerDamaged(path, "the log's row at slot \(slot) does not match its checksum: it may have been accepted")
     }
 

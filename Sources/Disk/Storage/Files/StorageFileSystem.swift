@@ -43,14 +43,14 @@ package protocol StorageFileSystem: Sendable {
     func sync(_ path: String) throws(StorageError)
     /// Starts the writeback of the last few MiB before `end` in a growing file, and waits for that of the few MiB before them. This makes
     /// nothing durable, but keeps the next `sync` short. One long sync would delay the syncs of all ledgers.
-    func writeBehind(_ path: String, upTo end: UInt64) throws(StorageError)
+    func startWriteback(_ path: String, upTo end: UInt64) throws(StorageError)
     /// Renames `path` to `other`, and replaces any file there. The new name is durable after `syncDirectory` of the directory of `other`.
     func rename(_ path: String, to other: String) throws(StorageError)
     /// Makes `path` a symbolic link to the database `target`, and likewise for its `-wal`. The links are not durable. If a non-empty
     /// regular file is at `path`, it is kept under another name.
     func symlinkDatabase(_ path: String, to target: String) throws(StorageError)
     /// Creates `link`, which must not exist, as a hard link to `path`. The link is not durable. Does nothing if hard links are unsupported.
-    func tryLink(_ path: String, as link: String)
+    func tryHardLink(_ path: String, as link: String)
     func smallFile(_ path: String) -> any SmallFile
     /// Deletes a file. A missing file is not an error.
     func delete(_ path: String) throws(StorageError)

@@ -20,15 +20,15 @@ struct WriteAheadLog {
     /// All frames of the file, whether SQLite accepts them or not.
     private(set) var frames: [PageVersion] = []
     /// The database's size in pages after each commit, keyed by the index of the commit frame.
-    private(set) var pageCountsOfCommits: [Int: Int] = [:]
+    private(set) var pageCountByCommitFrame: [Int: Int] = [:]
     private(set) var committedFrameCount = 0
     /// The number of frames written since SQLite last restarted the WAL. Frames after them are leftovers from before that restart.
-    private(set) var ownFrameCount = 0
+    private(set) var frameCountSinceRestart = 0
     /// The number of frames up to the last intact commit, even if bad frames precede it. Nil if the page number of such a bad frame is
     /// unknown, since an outdated version of that page would then look intact.
-    private(set) var frameCountPastDamage: Int? = 0
+    private(set) var salvageableFrameCount: Int? = 0
     /// For each bad frame, by index: the page number recomputed from its checksum. It is right if only the stored number is damaged.
-    private(set) var solvedPagesOfBadFrames: [Int: Int] = [:]
+    private(set) var recomputedPageByBadFrame: [Int: Int] = [:]
     private var hasFrameOfUnknownPage = false
     private var hasZeroHeader = false
 
@@ -105,7 +105,7 @@ struct WriteAheadLog {
         let page = frame.bigEndianUInt32(at: 0)
         let sum = frame.dropFirst(Self.frameHeaderBytes).withUnsafeBytes { PageChecksum.of($0, page: Int(page)) }
         frames.append(PageVersion(page: page, checksum: sum))
-        if case let count = frame.bigEndianUInt32(at: 4), count > 0 { pageCountsOfCommits[frames.count - 1] = Int(count) }
+        if case let count = frame.bigEndianUInt32(at: 4), count > 0 { pageCountByCommitFrame[frames.count - 1] = Int(count) }
         let stored = FrameChecksum(stored: frame, at: 16)
         let found = frame.dropFirst(8).prefix(8)
         // If the header was bad, take the salts from the first frame in which they are not zero. A zeroed sector that has destroyed the
@@ -123,9 +123,9 @@ struct WriteAheadLog {
         let isLinked = wrongBitCount == 0 && computed.contains(stored)
         if firstBadFrame == nil, !isLinked { firstBadFrame = frames.count }
         let isCommit = isOfThisLog && frame.bigEndianUInt32(at: 4) != 0
-        if isOfThisLog { (hasTornTail, ownFrameCount) = (firstBadFrame != nil || !isCommit, frames.count) }
+        if isOfThisLog { (hasTornTail, frameCountSinceRestart) = (firstBadFrame != nil || !isCommit, frames.count) }
         if !isLinked, !hasFrameOfUnknownPage { recordBadFrame(frame, stored, hasOwnSalts: isOfThisLog) }
-        if isLinked, isCommit { frameCountPastDamage = hasFrameOfUnknownPage ? nil : frames.count }
+        if isLinked, isCommit { salvageableFrameCount = hasFrameOfUnknownPage ? nil : frames.count }
         if firstBadFrame == nil {
             if isCommit { committedFrameCount = frames.count }
         } else {
@@ -139,22 +139,22 @@ struct WriteAheadLog {
     /// Works out which page a bad frame may belong to. If its salts are intact, the damage is either before them, in the page number, or
     /// after them. In the first case the number can be recomputed from the checksum, provided that the previous frame is intact.
     private mutating func recordBadFrame(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum, hasOwnSalts: Bool) {
-        if hasOwnSalts, frames.count == 1, firstBadFrame == 0 { return hasFrameOfUnknownPage = !isIntactBehindBadHeader(frame, stored) }
+        if hasOwnSalts, frames.count == 1, firstBadFrame == 0 { return hasFrameOfUnknownPage = !isIntactDespiteBadHeader(frame, stored) }
         guard hasOwnSalts, let seed = checksumSeedCandidates.first, checksumSeedCandidates.count == 1 else {
             return hasFrameOfUnknownPage = true
         }
-        let page: UInt32 = stored.firstNumber(
+        let page: UInt32 = stored.solveForFirstWord(
             before: frame.dropFirst(Self.frameHeaderBytes), seed: seed, isBigEndian: hasBigEndianChecksums)
-        solvedPagesOfBadFrames[frames.count - 1] = Int(page)
+        recomputedPageByBadFrame[frames.count - 1] = Int(page)
     }
 
     /// Checks the first frame although the WAL header, which seeds its checksum, is damaged. All header fields but the checkpoint count are
     /// constant or repeated in the frame, so half of the checksum can still be verified.
-    private func isIntactBehindBadHeader(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum) -> Bool {
+    private func isIntactDespiteBadHeader(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum) -> Bool {
         var seed = FrameChecksum()
         seed.add([0x37, 0x7F, 0x06, hasBigEndianChecksums ? 0x83 : 0x82, 0, 0x2D, 0xE2, 0x18], isBigEndian: hasBigEndianChecksums)
         let rest = frame.dropFirst(8).prefix(8) + frame.prefix(8) + frame.dropFirst(Self.frameHeaderBytes)
-        return stored.firstNumber(before: rest, seed: seed, isBigEndian: hasBigEndianChecksums) == DatabaseKind.pageBytes
+        return stored.solveForFirstWord(before: rest, seed: seed, isBigEndian: hasBigEndianChecksums) == DatabaseKind.pageBytes
     }
 }
 
@@ -182,7 +182,7 @@ private struct FrameChecksum: Equatable {
     }
 
     /// Runs the checksum backwards: returns the first word of the eight bytes that, followed by `bytes`, lead from `seed` to this checksum.
-    func firstNumber(before bytes: ArraySlice<UInt8>, seed: FrameChecksum, isBigEndian: Bool) -> UInt32 {
+    func solveForFirstWord(before bytes: ArraySlice<UInt8>, seed: FrameChecksum, isBigEndian: Bool) -> UInt32 {
         func word(_ number: UInt32) -> UInt32 { isBigEndian ? number : number.byteSwapped }
         var (first, second) = (firstWord, secondWord)
         for offset in stride(from: bytes.count - 8, through: 0, by: -8) {

@@ -24,7 +24,7 @@ extension LedgerFile {
 
     private borrowing func findDamagedChosenSlot(_ chunk: LogChunk, _ request: LedgerReadRequest) throws(StorageError) -> Slot? {
         if let damaged = chunk.damagedSlot {
-            guard damaged <= acceptor.chosenUpTo else { throw .openRowDamaged(path, at: damaged) }
+            guard damaged <= acceptor.chosenUpTo else { throw .undecidedRowDamaged(path, at: damaged) }
             return damaged
         }
         guard chunk.endsAtGap, request.from > acceptor.compactedUpTo else { return nil }

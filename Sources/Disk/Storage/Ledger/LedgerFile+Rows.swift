@@ -50,7 +50,7 @@ extension LedgerFile {
         chunk.endsAtGap = !isFull && chunk.damagedSlot == nil
         // A row at the wrong row id is fatal unless its slot is known to be chosen, since it is the only record of what this replica
         // accepted for that slot.
-        if let misplaced, misplaced > acceptor.chosenUpTo { throw .openRowDamaged(path, at: misplaced) }
+        if let misplaced, misplaced > acceptor.chosenUpTo { throw .undecidedRowDamaged(path, at: misplaced) }
         return chunk
     }
 
@@ -60,7 +60,7 @@ extension LedgerFile {
         from: Slot, through: Slot, byteLimit: Int = .max, countLimit: Int = .max, stopsAtGap: Bool = true
     ) throws(StorageError) -> [SlottedEntry] {
         let chunk = try readLogChunk(from: from, through: through, byteLimit: byteLimit, countLimit: countLimit, stopsAtGap: stopsAtGap)
-        if let damaged = chunk.damagedSlot { throw .openRowDamaged(path, at: damaged) }
+        if let damaged = chunk.damagedSlot { throw .undecidedRowDamaged(path, at: damaged) }
         return chunk.entries
     }
 

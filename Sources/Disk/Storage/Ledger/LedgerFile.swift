@@ -8,7 +8,7 @@ struct LedgerFile: ~Copyable {
     let connection: Connection
     let identity: ReplicaIdentity
     let restoreOrigin: Origin
-    let mark: LedgerMarkWriter
+    let endMarker: LedgerEndMarkerWriter
     /// The Paxos acceptor's stored state, such as its promise, as of the last commit.
     private(set) var acceptor: AcceptorRow
     /// The map from log slots to SQLite row ids, as of the last commit.
@@ -37,15 +37,15 @@ struct LedgerFile: ~Copyable {
     }
 
     /// Whether the ledger is created or exists already, with what is known about it before it is opened.
-    enum Start {
+    enum OpenMode {
         case new(InitialState)
         /// An existing ledger: the highest slot in its log, and the `chosenUpTo` that its main file is known to have without the `-wal`.
-        case existing(lastSlot: Slot, chosenUpToInFile: Slot)
+        case existing(lastSlot: Slot, checkpointedChosenUpTo: Slot)
     }
 
     /// Opens or creates the ledger, and increments its count of boots. `startNumber` is a random number, never 0, that identifies this boot.
     init(
-        path: String, environment: StorageEnvironment, owner: ReplicaOwner, start: Start, startNumber: UInt32,
+        path: String, environment: StorageEnvironment, owner: ReplicaOwner, start: OpenMode, startNumber: UInt32,
         nodeNames: [NodeID: String] = [:]
     ) throws(StorageError) {
         try DatabaseTemplate.createIfMissing(.ledger, at: path, environment.fileSystem, vfs: environment.vfs)
@@ -56,11 +56,11 @@ struct LedgerFile: ~Copyable {
         let found = try LedgerHeader(connection)
         let transaction = try connection.begin()
         let (identity, acceptor): (LedgerIdentity, AcceptorRow)
-        var (lastSlot, chosenUpToInFile) = (Slot.none, Slot.none)
+        var (lastSlot, checkpointedChosenUpTo) = (Slot.none, Slot.none)
         switch (start, found) {
         case (.existing(let last, let inFile), let found?):
             (identity, acceptor) = (try found.identity.recordNextBoot(number: startNumber, connection), found.acceptor)
-            (lastSlot, chosenUpToInFile) = (last, inFile)
+            (lastSlot, checkpointedChosenUpTo) = (last, inFile)
         case (.new(let fresh), nil):
             (identity, acceptor) = try Self.create(fresh, for: owner, startNumber: startNumber, environment.limits, connection)
         default: throw StorageError(.inputOutput, "\(path) has changed during the start: start again")
@@ -68,8 +68,9 @@ struct LedgerFile: ~Copyable {
         try Self.write(nodeNames: nodeNames, connection)
         try transaction.commit()
         let position = LedgerPosition(bootCount: identity.replica.boot.count, acceptor, newestSlot: lastSlot)
-        let mark = LedgerMarkWriter(
-            LedgerMark(incarnation: identity.replica.incarnation, position: position, chosenUpToInFile: chosenUpToInFile), ofLedger: path,
+        let endMarker = LedgerEndMarkerWriter(
+            LedgerEndMarker(incarnation: identity.replica.incarnation, position: position, checkpointedChosenUpTo: checkpointedChosenUpTo),
+            ofLedger: path,
             environment.fileSystem)
         var segmentMap = try LogSegmentMap.read(connection)
         try segmentMap.loadFreeBlocksWithLeftoverRows(connection)
@@ -78,7 +79,7 @@ struct LedgerFile: ~Copyable {
         let readRows = try connection.prepare(LogRow.selectSQL)
         let deleteRow = try connection.prepare(LogRow.deleteIfPayloadIsLongSQL)
         let compaction = try LogCompaction(connection, environment.limits)
-        self.mark = mark
+        self.endMarker = endMarker
         self.acceptor = acceptor
         self.segmentMap = segmentMap
         self.writeRowStatement = writeRow
@@ -205,7 +206,7 @@ struct LedgerFile: ~Copyable {
         nextMap.compact(through: next.compactedUpTo)
         if nextMap.segments != self.segmentMap.segments { try nextMap.write(over: self.segmentMap, connection) }
         try transaction.commit()
-        mark.recordCommit(next, newestSlot: newestSlot)
+        endMarker.recordCommit(next, newestSlot: newestSlot)
         acceptor = next
         self.segmentMap = nextMap
     }
@@ -218,7 +219,7 @@ struct LedgerFile: ~Copyable {
             return
         }
         commitCountAtWALTruncation = connection.commitCount
-        mark.recordCheckpoint()
+        endMarker.recordCheckpoint()
     }
 
     /// Throws if the next few rows of the log are damaged.
@@ -238,7 +239,7 @@ struct LedgerFile: ~Copyable {
             let done = try isWanted || isCrowded ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)
             if !compaction.diskHasFreeSpace { try walTrimmer.trimIfGrown(connection) }
             guard let done else { return }
-            if done.isComplete { mark.recordCheckpoint() }
+            if done.isComplete { endMarker.recordCheckpoint() }
             try compaction.refreshPageCounts(connection)
             compaction.hasVacuumedSinceCheckpoint = false
         } catch {

@@ -10,7 +10,7 @@ struct LedgerPosition: Hashable, Sendable {
     var tableGeneration: UInt64
 
     /// Describes how this position lags behind `other`, or returns nil if it does not. The caller appends where `other` was found.
-    func shortfall(comparedTo other: LedgerPosition) -> String? {
+    func lagDescription(comparedTo other: LedgerPosition) -> String? {
         if lastSlot < other.lastSlot { return "its log ends at slot \(lastSlot), and at slot \(other.lastSlot)" }
         if chosenUpTo < other.chosenUpTo { return "its log is chosen up to slot \(chosenUpTo), and up to slot \(other.chosenUpTo)" }
         if promise < other.promise { return "its promise is \(promise), and \(other.promise)" }

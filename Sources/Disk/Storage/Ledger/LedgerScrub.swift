@@ -14,28 +14,28 @@ struct LedgerScrub {
         FROM log_rows WHERE place >= ?1 ORDER BY place LIMIT \(rowsPerStep)
         """
 
-    private var nextPlace: Int64 = 0
+    private var nextRowID: Int64 = 0
     private var stepsToSkip: Int = 0
 
     /// Checks the next rows. Throws if a page or a compacted row is damaged. Rows of live segments are checked by whoever reads them.
     mutating func step(_ connection: borrowing Connection, _ segmentMap: LogSegmentMap) throws(StorageError) {
         guard stepsToSkip == 0 else { return stepsToSkip -= 1 }
         let rows = try connection.prepare(Self.selectSQL)
-        try rows.bind(nextPlace, at: 1)
-        let start = nextPlace
+        try rows.bind(nextRowID, at: 1)
+        let start = nextRowID
         var byteCount = 0
         while byteCount < Self.bytesPerStep, try rows.step() {
             let place = rows.integer(7)
             let entry = LogRow.decodeEntry(rows)
             let isDropped = segmentMap.freeBlocksWithLeftoverRows.contains(place / segmentMap.slotsPerSegment)
-            guard (nextPlace..<Int64.max).contains(place), entry != nil || rows.isNull(5) || !isDropped else {
+            guard (nextRowID..<Int64.max).contains(place), entry != nil || rows.isNull(5) || !isDropped else {
                 throw .ledgerDamaged(connection.path, "the log's row with id \(place) is not what was written")
             }
-            nextPlace = place + 1
+            nextRowID = place + 1
             byteCount += entry?.entry.byteCount ?? 0
         }
-        guard nextPlace == start else { return }
-        if let problem = try FileStructure.problemOfFreePages(connection) { throw .ledgerDamaged(connection.path, problem) }
-        (nextPlace, stepsToSkip) = (0, Self.stepsBetweenPasses)
+        guard nextRowID == start else { return }
+        if let problem = try FileStructure.freelistProblem(connection) { throw .ledgerDamaged(connection.path, problem) }
+        (nextRowID, stepsToSkip) = (0, Self.stepsBetweenPasses)
     }
 }

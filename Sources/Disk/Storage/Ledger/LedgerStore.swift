@@ -76,10 +76,10 @@ package final class LedgerStore: LedgerPort, Sendable {
         fileReplacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
         state = Mutex(State(freeSpaceMonitor: FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)))
         let directory = FileSystem.parentDirectory(of: path)
-        let mark = file.mark
+        let endMarker = file.endMarker
         self.file = GuardedFile(file) { [fileSystem] error in
             guard error.kind == .damaged else { return handlers.onFailure(error) }
-            mark.finish()
+            endMarker.finish()
             // Leave a marker file, since the next opening reads only a few pages and might not find this damage again.
             try? SuspectMarker(ofLedgerIn: directory, fileSystem).create(String(error.cause))
             handlers.onCompletion(.fileDamaged(String(error.cause)))
@@ -127,7 +127,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     package func close() {
         file.beginClosing()
         executor.enqueue { [self] in
-            _ = file.perform { $0.mark.finish() }
+            _ = file.perform { $0.endMarker.finish() }
             file.close()
             state.withLock { $0.blockedRequests = [] }
         }
@@ -291,7 +291,7 @@ package final class LedgerStore: LedgerPort, Sendable {
                 force: isIdle && !file.compaction.diskHasFreeSpace
                     || isLongIdle && !hasMore && file.compaction.hasVacuumedSinceCheckpoint)
             if truncatesWALWhenIdle && isLongIdle && !hasMore || isIdle && file.isWALOvergrown { try file.truncateWAL() }
-            if file.compaction.diskHasFreeSpace { try file.walTrimmer.recordOwnSpace() }
+            if file.compaction.diskHasFreeSpace { try file.walTrimmer.recordBaselineSize() }
             // Drop any index that a person has added to the ledger. It has to happen here because the ledger stays open, unlike a table,
             // which drops such indexes when it reopens after another program's commit.
             if checksFiles, !isIdle { try ManualSchemaAdditions.dropIfAny(file.connection) }

@@ -16,24 +16,24 @@ struct LedgerRepair {
     }
 
     private var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
-    private var finishedPath: String { LedgerSource.repairedPath(ofLedger: ledgerPath) }
+    private var repairedCopyPath: String { ClosedLedgerFiles.repairedPath(ofLedger: ledgerPath) }
 
-    func replaceLedger(by copy: ScratchCopy) throws(StorageError) {
+    func replaceLedger(by copy: RepairScratchFile) throws(StorageError) {
         // Turn on WAL mode by writing the header bytes directly. SQLite would need an exclusive lock, which any open shell prevents.
         try fileSystem.write([2, 2], to: copy.path, at: 18)
         try fileSystem.sync(copy.path)
-        try fileSystem.rename(copy.path, to: finishedPath)
-        try finishExchange()
+        try fileSystem.rename(copy.path, to: repairedCopyPath)
+        try finishReplacement()
     }
 
-    func finishExchange() throws(StorageError) {
+    func finishReplacement() throws(StorageError) {
         try fileSystem.syncDirectory(directory)
-        for path in [ledgerPath, ledgerPath + "-wal", LedgerSource.walLinkPath(ofLedger: ledgerPath)] { try fileSystem.empty(path) }
+        for path in [ledgerPath, ledgerPath + "-wal", ClosedLedgerFiles.walLinkPath(ofLedger: ledgerPath)] { try fileSystem.empty(path) }
         try ReplicaDirectory.invalidateWALIndex(of: ledgerPath, fileSystem)
-        try fileSystem.copy(finishedPath, to: ledgerPath)
+        try fileSystem.copy(repairedCopyPath, to: ledgerPath)
         try fileSystem.sync(ledgerPath)
         try SuspectMarker(ofLedgerIn: directory, fileSystem).remove()
-        try fileSystem.delete(finishedPath)
+        try fileSystem.delete(repairedCopyPath)
         try fileSystem.syncDirectory(directory)
     }
 }

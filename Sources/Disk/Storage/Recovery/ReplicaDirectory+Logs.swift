@@ -9,13 +9,13 @@ extension ReplicaDirectory {
     ///
     /// The rewrite is needed if an earlier process exited after a failed `fsync`. The kernel's page cache then holds the whole log with its
     /// pages marked clean, so another `fsync` would not write what the disk lacks. Rewriting the log makes the pages dirty again.
-    static func prepareWAL(of source: LedgerSource, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+    static func prepareWAL(of source: ClosedLedgerFiles, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let (ledgerPath, log) = (source.path, source.wal)
         let logPath = ledgerPath + "-wal"
         if source.usesWALLink { try fileSystem.copy(source.walPath, to: logPath) }
         let exists = try fileSystem.rewriteInPlaceIfExists(logPath)
         // Erase torn frames, which must never mix with new ones. A checkpoint won't do, since a reader could keep it from dropping them.
-        for frame in (log.committedFrameCount..<log.ownFrameCount).reversed() {
+        for frame in (log.committedFrameCount..<log.frameCountSinceRestart).reversed() {
             let zeros = [UInt8](repeating: 0, count: WriteAheadLog.frameHeaderBytes)
             try fileSystem.write(zeros, to: logPath, at: UInt64(WriteAheadLog.offset(ofFrame: frame)))
         }

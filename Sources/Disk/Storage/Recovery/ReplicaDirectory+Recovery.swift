@@ -9,55 +9,55 @@ extension ReplicaDirectory {
 
     /// Reads the replica's files, and decides how to open or repair them. If the replica can't start, this throws and leaves its files
     /// unchanged. It blocks the calling thread.
-    package func decideStart(_ environment: StorageEnvironment) throws(StorageError) -> StartVerdict {
+    package func planStartup(_ environment: StorageEnvironment) throws(StorageError) -> StartupPlan {
         try environment.fileSystem.makeDirectory(path)
         FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
-        do throws(StorageError) { return try judge(environment).decide() } catch {
-            guard error.wasDetectedInAdvance, try tryDeleteUnadoptedTables(environment) else { throw error }
+        do throws(StorageError) { return try planner(environment).decide() } catch {
+            guard error.wasDetectedInAdvance, try tryDeleteUnrecordedTables(environment) else { throw error }
         }
-        return try judge(environment).decide()
+        return try planner(environment).decide()
     }
 
     /// Opens the replica, or creates it if there is none, and increments its boot counter. It blocks the calling thread. `verdict` has to
-    /// come from `decideStart`, which is called if there is none.
+    /// come from `planStartup`, which is called if there is none.
     ///
     /// `nodeNames` are the nodes' names in the cluster file. Without a `readerExecutor`, long reads run on `snapshotExecutor`.
     package func open(
         ledgerExecutor: any StorageExecutor, tableExecutor: any StorageExecutor, writerExecutor: any StorageExecutor,
         snapshotExecutor: any StorageExecutor, readerExecutor: (any StorageExecutor)? = nil, handlers: StorageHandlers,
-        nodeNames: [NodeID: String] = [:], verdict: StartVerdict? = nil,
+        nodeNames: [NodeID: String] = [:], verdict: StartupPlan? = nil,
         environment: StorageEnvironment = .onRealFileSystem(), hashEvery: UInt64 = Self.slotsBetweenTableHashes, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
         let executors = Executors(
             ledger: ledgerExecutor, table: tableExecutor, writer: writerExecutor, snapshots: snapshotExecutor,
             reader: readerExecutor ?? snapshotExecutor)
-        func carryOut(_ verdict: StartVerdict) throws(StorageError) -> OpenReplica {
+        func carryOut(_ verdict: StartupPlan) throws(StorageError) -> OpenReplica {
             do throws(StorageError) {
                 return try openFiles(verdict, executors, handlers, nodeNames: nodeNames, environment, hashEvery: hashEvery, random: random)
             } catch {
-                // Opening reads ledger pages that `decideStart` did not. If one of them is damaged, decide again, now with a repair.
+                // Opening reads ledger pages that `planStartup` did not. If one of them is damaged, decide again, now with a repair.
                 guard error.isLedgerPageDamage, case .open = verdict.ledger else { throw error }
-                return try carryOut(judge(environment).decide(ledgerDamage: error))
+                return try carryOut(planner(environment).decide(ledgerDamage: error))
             }
         }
         do throws(StorageError) {
             if let verdict { return try carryOut(verdict) }
-            return try carryOut(decideStart(environment))
+            return try carryOut(planStartup(environment))
         } catch {
             // If the disk was full unexpectedly, delete the reserve file and retry. A used-up quota does not show in the free space.
             let space = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
             guard error.kind == .full, !error.wasDetectedInAdvance, space.releaseReserve() else { throw error }
         }
-        return try carryOut(decideStart(environment))
+        return try carryOut(planStartup(environment))
     }
 
-    private func judge(_ environment: StorageEnvironment) -> StartJudge {
-        StartJudge(directory: path, owner: owner, environment: environment, scratchDirectory: path, readsAllRows: false)
+    private func planner(_ environment: StorageEnvironment) -> StartupPlanner {
+        StartupPlanner(directory: path, owner: owner, environment: environment, scratchDirectory: path, readsAllRows: false)
     }
 
     /// Deletes the table files that a crashed repair left unrecorded in the ledger, to free space. Returns whether there were any.
-    private func tryDeleteUnadoptedTables(_ environment: StorageEnvironment) throws(StorageError) -> Bool {
-        let source = try LedgerSource(path: Self.ledgerPath(path), environment.fileSystem)
+    private func tryDeleteUnrecordedTables(_ environment: StorageEnvironment) throws(StorageError) -> Bool {
+        let source = try ClosedLedgerFiles(path: Self.ledgerPath(path), environment.fileSystem)
         let files = TableFiles(path, environment.fileSystem)
         guard let named = try? source.checkedContents()?.position.tableGeneration, try files.generationsOnDisk().contains(named),
             try files.generationsOnDisk().contains(where: { $0 > named })
@@ -68,7 +68,7 @@ extension ReplicaDirectory {
 
     /// Repairs or restores the ledger's files as `verdict` prescribes, and opens the ledger.
     private func openLedger(
-        _ verdict: StartVerdict, _ handlers: StorageHandlers, nodeNames: [NodeID: String], _ environment: StorageEnvironment,
+        _ verdict: StartupPlan, _ handlers: StorageHandlers, nodeNames: [NodeID: String], _ environment: StorageEnvironment,
         random: () -> UInt64
     ) throws(StorageError) -> sending LedgerFile {
         let (fileSystem, source) = (environment.fileSystem, verdict.source)
@@ -78,28 +78,29 @@ extension ReplicaDirectory {
             if source.usesWALLink {
                 handlers.onOperatorNotice("\(source.path)-wal was deleted or cut, and is put back from \(source.walPath)")
             }
-        case .finishRepair: try LedgerRepair(inReplica: path, fileSystem).finishExchange()
+        case .finishRepair: try LedgerRepair(inReplica: path, fileSystem).finishReplacement()
         case .replace(let copy, let damage):
             try LedgerRepair(inReplica: path, fileSystem).replaceLedger(by: copy)
             handlers.onOperatorNotice("\(damage.cause); it is made again from its live rows, with its promise and all open entries")
         }
         try Self.invalidateWALIndex(of: source.path, fileSystem)
         fileSystem.prepareWALIndex(of: source.path)
-        let (walPath, linkPath) = (source.path + "-wal", LedgerSource.walLinkPath(ofLedger: source.path))
+        let (walPath, linkPath) = (source.path + "-wal", ClosedLedgerFiles.walLinkPath(ofLedger: source.path))
         if fileSystem.fileIdentity(of: linkPath) != fileSystem.fileIdentity(of: walPath) { try fileSystem.delete(linkPath) }
         let fresh = LedgerFile.InitialState(
             incarnation: Incarnation(random: random(), isWitness: createsReplicaAsWitness),
             bootstrapStage: replacesLostReplica ? .notMember : .bootstrapping,
             tableGeneration: try TableFiles(path, fileSystem).nextGeneration(above: 0))
-        let start: LedgerFile.Start? = verdict.contents.map { contents in
+        let start: LedgerFile.OpenMode? = verdict.contents.map { contents in
             // Trust the main file only if the WAL has no frames. Otherwise use the `-end` file: a checkpoint may not have been synced.
-            let inFile = source.wal.ownFrameCount == 0 ? contents.position.chosenUpTo : source.mark?.chosenUpToInFile ?? .none
-            return .existing(lastSlot: contents.position.lastSlot, chosenUpToInFile: inFile)
+            let inFile =
+                source.wal.frameCountSinceRestart == 0 ? contents.position.chosenUpTo : source.endMarker?.checkpointedChosenUpTo ?? .none
+            return .existing(lastSlot: contents.position.lastSlot, checkpointedChosenUpTo: inFile)
         }
         let ledger = try LedgerFile(
             path: source.path, environment: environment, owner: owner, start: start ?? .new(fresh),
             startNumber: Self.nonzeroBootNumber(random()), nodeNames: nodeNames)
-        fileSystem.tryLink(walPath, as: linkPath)
+        fileSystem.tryHardLink(walPath, as: linkPath)
         return ledger
     }
 
@@ -112,24 +113,24 @@ extension ReplicaDirectory {
     }
 
     private func openFiles(
-        _ verdict: StartVerdict, _ executors: Executors, _ handlers: StorageHandlers, nodeNames: [NodeID: String],
+        _ verdict: StartupPlan, _ executors: Executors, _ handlers: StorageHandlers, nodeNames: [NodeID: String],
         _ environment: StorageEnvironment, hashEvery: UInt64, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
         let files = TableFiles(path, environment.fileSystem)
         var ledger = try openLedger(verdict, handlers, nodeNames: nodeNames, environment, random: random)
-        for line in try DerivedSchema.restore(in: ledger.connection, .ledger) { handlers.onOperatorNotice(line) }
+        for line in try ViewsAndTriggers.restore(in: ledger.connection, .ledger) { handlers.onOperatorNotice(line) }
         let folder = try SnapshotFolder(path: Self.snapshotsPath(path), environment.fileSystem)
         let receiver = try SnapshotReceiver(folderPath: folder.path, environment.fileSystem)
         var recovery = TableRecovery(
             builder: TableBuilder(
-                judge: judge(environment), owner: owner, slotsBetweenTableHashes: hashEvery, snapshotFolder: folder,
+                planner: planner(environment), owner: owner, slotsBetweenTableHashes: hashEvery, snapshotFolder: folder,
                 writerExecutor: executors.writer, handlers: handlers))
         let recovered = try recovery.recover(verdict.table, &ledger)
-        try ScratchCopy.delete(ScratchCopy.Kind.allCases, in: path, environment.fileSystem)
+        try RepairScratchFile.delete(RepairScratchFile.Kind.allCases, in: path, environment.fileSystem)
         files.pointTableSymlink(to: ledger.acceptor.tableGeneration, onFailure: handlers.onOperatorNotice)
         // Delete the tables of other generations only if this replica is a member and its own table is complete. Otherwise an old table may
         // be the group's last copy of the data.
-        if ledger.acceptor.bootstrapStage == .bootstrapped, recovered.requiredPeerSnapshotSlotMin == nil {
+        if ledger.acceptor.bootstrapStage == .bootstrapped, recovered.peerSnapshotSlotMin == nil {
             try files.deleteGenerations { [current = ledger.acceptor.tableGeneration] in $0 != current }
         }
         let memory = recovered.unflushedReplayChanges.nonRowState
@@ -140,7 +141,7 @@ extension ReplicaDirectory {
             slotsPerTableHash: hashEvery)
         let appliedUpTo = postponed.last?.slot ?? memory.tableState.appliedUpTo
         let state = try initialLedgerState(
-            ledger, memory.tableState, appliedUpTo: appliedUpTo, leastSlot: recovered.requiredPeerSnapshotSlotMin)
+            ledger, memory.tableState, appliedUpTo: appliedUpTo, leastSlot: recovered.peerSnapshotSlotMin)
         let file = recovered.file
         let tableState = file.state
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))

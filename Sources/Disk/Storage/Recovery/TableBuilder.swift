@@ -2,10 +2,10 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Opens a replica's table, or rebuilds it under a new file name, as a `TableVerdict` prescribes. The new name keeps the old table's
+/// Opens a replica's table, or rebuilds it under a new file name, as a `TableStartupPlan` prescribes. The new name keeps the old table's
 /// write-ahead log, and any `sqlite3` shell that has the old table open, from affecting the new table.
 struct TableBuilder: Sendable {
-    let judge: StartJudge
+    let planner: StartupPlanner
     let owner: ReplicaOwner
     let slotsBetweenTableHashes: UInt64
     var snapshotFolder: SnapshotFolder
@@ -14,10 +14,10 @@ struct TableBuilder: Sendable {
     /// The path and page checksums of the table that was opened last, kept to see whether an error came from a checksum mismatch.
     var lastOpenedTable: (path: String, checksums: PageChecksums)?
 
-    private var environment: StorageEnvironment { judge.environment }
-    private var tableFiles: TableFiles { TableFiles(judge.directory, environment.fileSystem) }
+    private var environment: StorageEnvironment { planner.environment }
+    private var tableFiles: TableFiles { TableFiles(planner.directory, environment.fileSystem) }
 
-    mutating func carryOut(_ verdict: TableVerdict, _ ledger: inout LedgerFile) throws(StorageError) -> sending TableBeingOpened {
+    mutating func openOrRebuild(_ verdict: TableStartupPlan, _ ledger: inout LedgerFile) throws(StorageError) -> sending TableBeingOpened {
         switch verdict {
         case .create: return try createTable(ledger)
         case .open(let examined): return try open(examined, &ledger)
@@ -26,17 +26,17 @@ struct TableBuilder: Sendable {
     }
 
     /// Decides anew how to get a usable table, after damage was found while opening it. The table must be closed.
-    func decideAgain(_ ledger: borrowing LedgerFile, damage: String? = nil) throws(StorageError) -> TableVerdict {
-        try tableJudge(ledger).decide(ledger.connection, damage: damage)
+    func replanAfterDamage(_ ledger: borrowing LedgerFile, damage: String? = nil) throws(StorageError) -> TableStartupPlan {
+        try tablePlanner(ledger).decide(ledger.connection, damage: damage)
     }
 
-    private func tableJudge(_ ledger: borrowing LedgerFile) throws(StorageError) -> TableJudge {
+    private func tablePlanner(_ ledger: borrowing LedgerFile) throws(StorageError) -> TableStartupPlanner {
         guard let contents = try LedgerContents(ledger.connection) else { throw .lostLedger(ledger.path) }
-        return TableJudge(start: judge, ledger: contents)
+        return TableStartupPlanner(startupPlanner: planner, ledger: contents)
     }
 
     private mutating func open(_ examined: ExaminedTable, _ ledger: inout LedgerFile) throws(StorageError) -> sending TableBeingOpened {
-        if examined.appliedUpTo < ledger.acceptor.chosenUpTo, let source = try tryRepairOfFormerTable(ledger) {
+        if examined.appliedUpTo < ledger.acceptor.chosenUpTo, let source = try tryRepairAbandonedTable(ledger) {
             return try rebuild(from: source, because: "no peer has sent a snapshot", &ledger)
         }
         let path = tablePath(ledger)
@@ -49,7 +49,7 @@ struct TableBuilder: Sendable {
         return table
     }
 
-    private mutating func rebuild(from source: TableVerdict.Source, because reason: String, _ ledger: inout LedgerFile)
+    private mutating func rebuild(from source: TableStartupPlan.Source, because reason: String, _ ledger: inout LedgerFile)
         throws(StorageError) -> sending TableBeingOpened
     {
         let checksums: PageChecksums
@@ -58,17 +58,17 @@ struct TableBuilder: Sendable {
         case .ownSnapshot(let offer):
             checksums = try install(offer, &ledger)
             origin = " from this replica's own snapshot at slot \(offer.slot)"
-        case .ownRows(let copy, let proven):
-            let table = try adopt(copy.path, isUnverified: proven.isUnverifiedCopyFromPeer, ledger)
+        case .salvagedRows(let copy, let proven):
+            let table = try convertToNextTable(copy.path, isUnverified: proven.isUnverifiedCopyFromPeer, ledger)
             try ledger.setCurrentTable(generation: table.state.fileGeneration)
             checksums = table.checksums
             origin = " from its intact rows: the stored hashes prove all \(proven.keyCount) keys at slot \(proven.appliedUpTo)"
         case .log:
-            checksums = try beginEmptyGeneration(&ledger)
+            checksums = try switchToNewEmptyTable(&ledger)
             origin = ", from the log"
         case .peer(let mayBeRepaired):
             if mayBeRepaired { tableFiles.markRepairable(ledger.acceptor.tableGeneration) }
-            checksums = try beginEmptyGeneration(&ledger)
+            checksums = try switchToNewEmptyTable(&ledger)
             origin = ", from a peer's snapshot"
         }
         handlers.onOperatorNotice("\(reason); it is made again\(origin)")
@@ -76,12 +76,12 @@ struct TableBuilder: Sendable {
     }
 
     /// Tries to repair the damaged table that no peer's snapshot has replaced. A failed repair is retried later only if the disk was full.
-    private func tryRepairOfFormerTable(_ ledger: borrowing LedgerFile) throws(StorageError) -> TableVerdict.Source? {
+    private func tryRepairAbandonedTable(_ ledger: borrowing LedgerFile) throws(StorageError) -> TableStartupPlan.Source? {
         guard let former = try tableFiles.repairableGeneration() else { return nil }
         // A crash may have left the result of an earlier repair, which takes the space of this one.
         try tableFiles.deleteGenerations { [current = ledger.acceptor.tableGeneration] in $0 > current }
         do throws(StorageError) {
-            if let source = try tableJudge(ledger).tryRepair(generation: former, ledger.connection) { return source }
+            if let source = try tablePlanner(ledger).tryRepair(generation: former, ledger.connection) { return source }
             handlers.onOperatorNotice("the intact rows of the damaged table are not all of them: only a peer's snapshot can replace it")
         } catch {
             guard error.kind == .full else { throw error }
@@ -100,7 +100,7 @@ struct TableBuilder: Sendable {
             throw StorageError(.inputOutput, "\(copy) is not what was written to it; check the disk, then start again")
         }
         let contents = try VerifiedSnapshotMetadata(path: copy, vfs: environment.vfs, isFileHashVerified: true)
-        let table = try adopt(copy, isUnverified: contents.tableState.isUnverifiedCopyFromPeer, ledger)
+        let table = try convertToNextTable(copy, isUnverified: contents.tableState.isUnverifiedCopyFromPeer, ledger)
         try ledger.recordSnapshotInstall(
             SnapshotInstallRecord(
                 slot: offer.slot, lastEntryStamp: contents.tableState.lastAppliedStamp, configurationHistory: contents.configurationHistory,
@@ -109,7 +109,7 @@ struct TableBuilder: Sendable {
     }
 
     /// Turns a verified file into a durable table of the next generation. The caller still has to record that generation in the ledger.
-    private func adopt(_ path: String, isUnverified: Bool, _ ledger: borrowing LedgerFile) throws(StorageError) -> (
+    private func convertToNextTable(_ path: String, isUnverified: Bool, _ ledger: borrowing LedgerFile) throws(StorageError) -> (
         state: TableState, checksums: PageChecksums
     ) {
         var own = expectedState(ledger)
@@ -118,7 +118,7 @@ struct TableBuilder: Sendable {
         return try tableFiles.convertSnapshotToNextTable(path, checksums: checksums, as: own, environment)
     }
 
-    private func beginEmptyGeneration(_ ledger: inout LedgerFile) throws(StorageError) -> PageChecksums {
+    private func switchToNewEmptyTable(_ ledger: inout LedgerFile) throws(StorageError) -> PageChecksums {
         let generation = try tableFiles.nextGeneration(above: ledger.acceptor.tableGeneration)
         try ledger.setCurrentTable(generation: generation)
         return try PageChecksumLoader(tablePath: tablePath(ledger), environment: environment).createTableAndChecksums()
@@ -138,7 +138,7 @@ struct TableBuilder: Sendable {
     }
 
     private func tablePath(_ ledger: borrowing LedgerFile) -> String {
-        ReplicaDirectory.tablePath(judge.directory, generation: ledger.acceptor.tableGeneration)
+        ReplicaDirectory.tablePath(planner.directory, generation: ledger.acceptor.tableGeneration)
     }
 
     private func expectedState(_ ledger: borrowing LedgerFile) -> TableState {

@@ -2,14 +2,14 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Brings a replica's table up to date at startup. It opens or rebuilds the table as a `TableVerdict` prescribes, and *rolls it forward*:
+/// Brings a replica's table up to date at startup. It opens or rebuilds the table as a `TableStartupPlan` prescribes, and *rolls it forward*:
 /// it applies the chosen log entries that the file lacks (docs/internals/start.md).
 ///
 /// Unless there is damage, it reads only the end of the log and what SQLite reads to open a file, and never all rows.
 struct TableRecovery: Sendable {
     var builder: TableBuilder
 
-    private var environment: StorageEnvironment { builder.judge.environment }
+    private var environment: StorageEnvironment { builder.planner.environment }
 
     struct RecoveredTable: ~Copyable {
         let file: TableFile
@@ -19,12 +19,12 @@ struct TableRecovery: Sendable {
         /// cached, so postponing them lets the group elect a leader in the meantime.
         let entriesForBackgroundReplay: [SlottedEntry]
         /// If a gap in the log keeps the table from catching up, the lowest slot at which a peer's snapshot bridges it. Otherwise nil.
-        let requiredPeerSnapshotSlotMin: Slot?
+        let peerSnapshotSlotMin: Slot?
     }
 
     /// Opens the table, and applies the chosen entries that it lacks, except for the last few. This reads pages that were not checked for
     /// `verdict`. If one of them is damaged, it decides anew how to get a usable table.
-    mutating func recover(_ verdict: TableVerdict, _ ledger: inout LedgerFile) throws(StorageError) -> sending RecoveredTable {
+    mutating func recover(_ verdict: TableStartupPlan, _ ledger: inout LedgerFile) throws(StorageError) -> sending RecoveredTable {
         var verdict = verdict
         var (hasMetMismatch, hasMetDamage) = (false, false)
         while true {
@@ -34,17 +34,19 @@ struct TableRecovery: Sendable {
                     // Either the page or its stored checksum may be wrong. Mark the table as suspect, so that all rows are checked.
                     guard !exchange(&hasMetMismatch, with: true) else { throw error }
                     try SuspectMarker(ofTable: path, environment.fileSystem).create(mismatch)
-                    verdict = try builder.decideAgain(ledger)
+                    verdict = try builder.replanAfterDamage(ledger)
                 } else {
                     guard error.kind == .damaged, !error.isLedgerPageDamage, !exchange(&hasMetDamage, with: true) else { throw error }
-                    verdict = try builder.decideAgain(ledger, damage: error.description)
+                    verdict = try builder.replanAfterDamage(ledger, damage: error.description)
                 }
             }
         }
     }
 
-    private mutating func rollForward(_ verdict: TableVerdict, _ ledger: inout LedgerFile) throws(StorageError) -> sending RecoveredTable {
-        var table = try builder.carryOut(verdict, &ledger)
+    private mutating func rollForward(_ verdict: TableStartupPlan, _ ledger: inout LedgerFile) throws(StorageError)
+        -> sending RecoveredTable
+    {
+        var table = try builder.openOrRebuild(verdict, &ledger)
         var leastSlot: Slot?
         var postponed: [SlottedEntry] = []
         let chosenUpTo = ledger.acceptor.chosenUpTo
@@ -71,7 +73,7 @@ struct TableRecovery: Sendable {
         }
         return RecoveredTable(
             file: table.file, unflushedReplayChanges: table.appliedTable.stateAfterReplay, entriesForBackgroundReplay: postponed,
-            requiredPeerSnapshotSlotMin: leastSlot)
+            peerSnapshotSlotMin: leastSlot)
     }
 
     /// Reads the next chunk of chosen entries to replay. The log's last entries are returned as one chunk, so that the caller can postpone

@@ -5,19 +5,21 @@ import DecreeSQLite
 /// only if it provably has the promise, the members and every entry that is not known to be chosen. It may lack chosen entries.
 struct LedgerSalvage {
     /// The ledger's SQL tables that must be copied completely: all except the log and those that each startup rewrites.
-    private static let headerTables: [String] = [
+    private static let metadataTableNames: [String] = [
         "identity", "acceptor", "genesis", "configurations", "replicated_settings", "log_places", "log_segments", "starts", "peer_starts",
         "older_copy",
     ]
 
     private var scan: OrderedTreeScan
-    private let mark: LedgerMark?
+    private let endMarker: LedgerEndMarker?
     /// Whether the file header, which may be damaged, names a newer schema version. If not, only the rows' checksums prove the version.
     private let claimsNewerVersion: Bool
     private var rootPagesByTable: [String: Int] = [:]
 
     /// Copies the ledger at `path` to the new file `copyPath`, without a sync. Returns the copy's header, or nil if vital rows may be lost.
-    static func copyIfProven(_ pages: RawPages, of path: String, mark: LedgerMark?, to copyPath: String, _ environment: StorageEnvironment)
+    static func copyIfProvablyComplete(
+        _ pages: RawPages, of path: String, endMarker: LedgerEndMarker?, to copyPath: String, _ environment: StorageEnvironment
+    )
         throws(StorageError) -> LedgerHeader?
     {
         var pages = pages
@@ -26,7 +28,7 @@ struct LedgerSalvage {
             ofTable: path, byteCount: byteCount, step: .repair, progressHandler: environment.onIntegrityCheckProgress)
         try pages.progress?.beginRepair(needing: UInt64(byteCount), beside: copyPath, environment)
         let claimsNewerVersion = try pages.read(1).bigEndianInteger(at: 60, width: 4) > DatabaseKind.ledger.migrations.count
-        var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages), mark: mark, claimsNewerVersion: claimsNewerVersion)
+        var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages), endMarker: endMarker, claimsNewerVersion: claimsNewerVersion)
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.ledger, vfs: environment.vfs), to: copyPath, at: 0)
         let connection = try Database.connect(copyPath, .readWrite, vfs: environment.vfs)
         try connection.execute("PRAGMA synchronous = OFF")
@@ -43,15 +45,15 @@ struct LedgerSalvage {
 
     private mutating func copyAllRows(_ connection: borrowing Connection) throws(StorageError) -> LedgerHeader? {
         try findRootPages(connection)
-        if claimsNewerVersion, try !hasOnlyOwnMigrations() { return nil }
-        for table in Self.headerTables where try !copyWhole(table, connection) { return nil }
+        if claimsNewerVersion, try !hasOnlyKnownMigrations() { return nil }
+        for table in Self.metadataTableNames where try !tryCopyAllRows(table, connection) { return nil }
         guard let header = try LedgerHeader(connection),
             try BootHistoryTable.read(connection).last?.count == header.identity.replica.boot.count
         else { return nil }
-        return try copyLog(header, connection) ? header : nil
+        return try tryCopyLog(header, connection) ? header : nil
     }
 
-    private mutating func hasOnlyOwnMigrations() throws(StorageError) -> Bool {
+    private mutating func hasOnlyKnownMigrations() throws(StorageError) -> Bool {
         guard let root = rootPagesByTable["migrations"] else { return false }
         var (count, isWhole) = (0, true)
         try scan.walk(from: root) { if $0 == nil { isWhole = false } else { count += 1 } }
@@ -69,7 +71,7 @@ struct LedgerSalvage {
     }
 
     /// Copies all rows of one SQL table into the new ledger. Returns false if any row may be missing.
-    private mutating func copyWhole(_ table: String, _ connection: borrowing Connection) throws(StorageError) -> Bool {
+    private mutating func tryCopyAllRows(_ table: String, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard let root = rootPagesByTable[table] else { return false }
         let parameters = try connection.rows("PRAGMA table_info(\(table))") { _ in "?" }
         let insert = try connection.prepare("INSERT INTO \(table) VALUES (\(parameters.joined(separator: ", ")))")
@@ -84,11 +86,11 @@ struct LedgerSalvage {
     }
 
     /// Copies the intact rows of the log that are not compacted. Returns false if an entry may be missing that is not known to be chosen.
-    private mutating func copyLog(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Bool {
+    private mutating func tryCopyLog(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard let root = rootPagesByTable["log_rows"] else { return false }
         let insert = try connection.prepare(LogRow.upsertSQL)
         var rowCount: Int64 = 0
-        var coverage = LogCoverage(header, knownEnd: mark?.knownEnd(of: header.identity.replica))
+        var coverage = LostRowTracker(header, knownLastSlot: endMarker?.knownLastSlot(of: header.identity.replica))
         try scan.walk(from: root) { (row) throws(StorageError) in
             guard let row, let place = row.rowID.map(Int64.init) else { return coverage.addUnreadableRows() }
             let entry = LogRow.decodeEntry(payload: row.bytes(6)) { row.unsignedInteger(Int($0) + 1) }
@@ -100,24 +102,24 @@ struct LedgerSalvage {
         }
         // Fail if two rows had the same slot: one of them is outdated, and there is no telling which.
         guard try connection.integer("SELECT count(*) FROM log_rows") == rowCount else { return false }
-        return coverage.hasAllOpenSlots
+        return coverage.hasAllUndecidedEntries
     }
 }
 
 /// Takes the rows of a damaged log in the order of their ids, and works out which slots the unreadable rows may have held.
-private struct LogCoverage {
+private struct LostRowTracker {
     private let header: LedgerHeader
-    private let knownEnd: Slot?
-    private var nextPlace: Int64 = 0
+    private let knownLastSlot: Slot?
+    private var nextRowID: Int64 = 0
     private var followsUnreadableRows = false
     private var isInOrder = true
-    private var unknownPlaces: [Range<Int64>] = []
+    private var unreadableRowIDs: [Range<Int64>] = []
     private var lastSlot: Slot
-    /// The number of intact rows for slots that are not known to be chosen, up to `knownEnd`.
-    private var openRowCount: Int = 0
+    /// The number of intact rows for slots that are not known to be chosen, up to `knownLastSlot`.
+    private var undecidedRowCount: Int = 0
 
-    init(_ header: LedgerHeader, knownEnd: Slot?) {
-        self.knownEnd = knownEnd
+    init(_ header: LedgerHeader, knownLastSlot: Slot?) {
+        self.knownLastSlot = knownLastSlot
         self.header = header
         lastSlot = header.acceptor.chosenUpTo
     }
@@ -131,34 +133,36 @@ private struct LogCoverage {
     /// Records the row with the id `place`. `slot` is the slot of its entry, or nil if the row does not match its checksum.
     mutating func addRow(of slot: Slot?, at place: Int64) {
         let size = header.segmentMap.slotsPerSegment
-        if let slot, let knownEnd, slot > header.acceptor.chosenUpTo, slot <= knownEnd, isLive(slot, at: place) { openRowCount += 1 }
+        if let slot, let knownLastSlot, slot > header.acceptor.chosenUpTo, slot <= knownLastSlot, isLive(slot, at: place) {
+            undecidedRowCount += 1
+        }
         // No checksum covers a row's id, so trust it only if it matches the row's slot or directly follows the previous id.
         guard let slot,
             isLive(slot, at: place) || slot <= header.acceptor.compactedUpTo && Int64(clamping: slot.rawValue) % size == place % size
         else {
-            guard place == nextPlace, slot == nil else { return addUnreadableRows() }
-            unknownPlaces.append(place..<place + 1)
-            return nextPlace += 1
+            guard place == nextRowID, slot == nil else { return addUnreadableRows() }
+            unreadableRowIDs.append(place..<place + 1)
+            return nextRowID += 1
         }
-        guard place >= nextPlace, place < .max else { return isInOrder = false }
-        if exchange(&followsUnreadableRows, with: false) { unknownPlaces.append(nextPlace..<place) }
-        nextPlace = place + 1
+        guard place >= nextRowID, place < .max else { return isInOrder = false }
+        if exchange(&followsUnreadableRows, with: false) { unreadableRowIDs.append(nextRowID..<place) }
+        nextRowID = place + 1
         lastSlot = max(lastSlot, slot)
     }
 
-    /// Whether no unreadable row can have held an entry that is not known to be chosen. Unless `knownEnd` is set, any later slot may have
+    /// Whether no unreadable row can have held an entry that is not known to be chosen. Unless `knownLastSlot` is set, any later slot may have
     /// been accepted. Only the log of a single-member group has no gaps, and so ends at the first slot that surely has no row.
-    var hasAllOpenSlots: Bool {
-        if let knownEnd, header.acceptor.chosenUpTo.advanced(by: openRowCount) >= knownEnd { return true }
+    var hasAllUndecidedEntries: Bool {
+        if let knownLastSlot, header.acceptor.chosenUpTo.advanced(by: undecidedRowCount) >= knownLastSlot { return true }
         guard isInOrder else { return false }
         let (map, first) = (header.segmentMap, header.acceptor.chosenUpTo.next)
-        let unknown = unknownPlaces + (followsUnreadableRows ? [nextPlace..<Int64.max] : [])
+        let unknown = unreadableRowIDs + (followsUnreadableRows ? [nextRowID..<Int64.max] : [])
         for segment in map.segments(from: first) {
             let start = max(first, map.firstSlot(of: segment))
             let places = map.rowID(of: start, in: segment)..<map.rowIDs(of: segment).upperBound
             guard let lost = unknown.first(where: places.overlaps) else { continue }
             let slot = start.advanced(by: Int(max(lost.lowerBound, places.lowerBound) - places.lowerBound))
-            return knownEnd.map { slot > $0 } ?? (header.configurationHistory.hasSingleMember && slot > lastSlot.next)
+            return knownLastSlot.map { slot > $0 } ?? (header.configurationHistory.hasSingleMember && slot > lastSlot.next)
         }
         return true
     }

@@ -34,7 +34,7 @@ struct RawPages: Sendable {
     }
 
     /// Whether some page of the database is neither in the file nor in the write-ahead log. In an intact database, only free pages can be.
-    var lacksPages: Bool { pageCount - filePageCount > walOffsetsByPageNumber.keys.count { $0 > filePageCount } }
+    var hasMissingPages: Bool { pageCount - filePageCount > walOffsetsByPageNumber.keys.count { $0 > filePageCount } }
 
     /// Returns the pages with the write-ahead log at `walPath` applied. Like SQLite, it takes only whole commits before the first bad
     /// frame. With a larger `frameCount`, any page that a bad frame may have held reads as zeros, unless a later frame replaces it.
@@ -53,8 +53,8 @@ struct RawPages: Sendable {
             let page = Int(check.frames[index].page)
             uncommitted[page] = offset + WriteAheadLog.frameHeaderBytes
             // Make such pages read as zeros: a bad frame may contain parts of an older version, whose rows have valid checksums.
-            if let other = check.solvedPagesOfBadFrames[index] { for lost in [page, other] { uncommitted[lost] = log.byteCount } }
-            guard let committedCount = check.pageCountsOfCommits[index] else { continue }
+            if let other = check.recomputedPageByBadFrame[index] { for lost in [page, other] { uncommitted[lost] = log.byteCount } }
+            guard let committedCount = check.pageCountByCommitFrame[index] else { continue }
             walOffsetsByPageNumber.merge(exchange(&uncommitted, with: [:])) { $1 }
             pageCount = committedCount
         }
@@ -72,17 +72,17 @@ struct RawPages: Sendable {
         return try file.read(at: (number - 1) * Self.pageBytes, count: Self.pageBytes)
     }
 
-    /// Runs `body` on a `PrivateDatabase` with these pages. `inspect` sees each page that SQLite reads.
+    /// Runs `body` on a `VirtualDatabase` with these pages. `inspect` sees each page that SQLite reads.
     func withConnection<Value>(
         _ path: String, inspecting inspect: @escaping (Int, [UInt8]) -> Void = { _, _ in },
         _ body: (borrowing Connection) throws(StorageError) -> Value
     ) throws(StorageError) -> Value {
-        let source: PrivateDatabase.Source = { (number) throws(StorageError) in
+        let source: VirtualDatabase.Source = { (number) throws(StorageError) in
             let page = try read(number)
             inspect(number, page)
             return page
         }
-        return try PrivateDatabase.withConnection(path: path, pageCount: pageCount, source: source, body)
+        return try VirtualDatabase.withConnection(path: path, pageCount: pageCount, source: source, body)
     }
 }
 

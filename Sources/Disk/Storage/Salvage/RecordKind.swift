@@ -88,7 +88,8 @@ enum AuxiliaryTable: String, CaseIterable {
             let copy = row.isNull(7) ? KeyTransfer.Copy() : try? KeyTransfer.Copy(bytes: row.bytes(7))
         else { return nil }
         let keys = KeyBounds(lower: row.bytes(1), upper: row.isNull(2) ? nil : row.bytes(2))
-        return KeyTransfer(link, keys: keys, attempt: row.unsignedInteger(4), stage: stage, slotsBefore: row.unsignedInteger(5), copy: copy)
+        return KeyTransfer(
+            link, keys: keys, attempt: row.unsignedInteger(4), stage: stage, sourceSlotCount: row.unsignedInteger(5), copy: copy)
     }
 }
 

@@ -27,7 +27,7 @@ struct SalvagedElements: ~Copyable {
     @discardableResult
     func add(_ row: RawRecord, isPossiblyDeleted isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         try row.bind(to: insertElement)
-        guard try insertElement.runCounting() > 0 else { return false }
+        guard try insertElement.runReturningChangeCount() > 0 else { return false }
         guard isDoubtful else { return true }
         try connection.prepare("INSERT OR IGNORE INTO doubtful_elements VALUES (?1, ?2)").run(with: row.integer(0), row.bytes(1))
         return true
@@ -114,7 +114,7 @@ struct SalvagedElements: ~Copyable {
                 try keep.bind(own.id, at: 1)
                 // If two keys refer to one collection, keep only the newest key. The other is its name from before a `RENAME`, on an
                 // outdated page.
-                if try keep.runCounting() > 0 { continue }
+                if try keep.runReturningChangeCount() > 0 { continue }
             }
             lost.add(rows.bytes(1))
             try drop.run(with: rows.integer(0))

@@ -38,7 +38,7 @@ struct SalvagedKeys: ~Copyable {
     /// Copies a key's row. Of two rows with the same key or id, the one that was written at the later slot stays.
     mutating func add(_ row: RawRecord, isPossiblyDeleted isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
         try row.bind(to: insertKey)
-        if try insertKey.runCounting() == 0 {
+        if try insertKey.runReturningChangeCount() == 0 {
             hasDuplicateKeys = hasDuplicateKeys || !isDoubtful
             let older = try connection.prepare(
                 "DELETE FROM key_values WHERE (id = ?1 OR key = ?2) AND modified_slot < ?3 RETURNING checksum")
@@ -46,7 +46,7 @@ struct SalvagedKeys: ~Copyable {
             try older.bind(row.integer(5), at: 3)
             while try older.step() { copiedRowsHash &-= older.unsigned(0) }
             try row.bind(to: insertKey)
-            guard try insertKey.runCounting() > 0 else { return }
+            guard try insertKey.runReturningChangeCount() > 0 else { return }
         }
         copiedRowsHash &+= row.unsignedInteger(7)
         highestKeyModifiedSlot = max(highestKeyModifiedSlot, row.keyModifiedSlot)

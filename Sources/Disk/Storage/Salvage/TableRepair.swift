@@ -6,36 +6,37 @@ import DecreeSQLite
 /// records have the hashes stored in the damaged table's state row. That proves it to be exactly the table as of that row's slot.
 struct TableRepair {
     /// The owner, incarnation and generation that the table must have according to the ledger.
-    let expected: TableState
+    let expectedState: TableState
     let tablePath: String
     let environment: StorageEnvironment
 
     /// Copies the intact rows into a new table at `copyPath`. Returns its state if the hashes prove it complete and it has reached `slot`,
     /// and otherwise nil. Throws `full` before it writes anything if the disk lacks the space.
-    func copyIfProven(to copyPath: String, reaching slot: Slot) throws(StorageError) -> TableState? {
+    func copyIfProvablyComplete(to copyPath: String, reaching slot: Slot) throws(StorageError) -> TableState? {
         let byteCount = try environment.fileSystem.byteCount(of: tablePath) ?? 0
         let progress = IntegrityCheckReporter(
             ofTable: tablePath, byteCount: Int(byteCount), step: .repair, progressHandler: environment.onIntegrityCheckProgress)
         let source = try DamagedTable(path: tablePath, environment.fileSystem, progress: progress)
         // Check that the file is this replica's table, since another replica's would match its own hashes too.
-        guard let state = source.state, state.incarnation == expected.incarnation, state.fileGeneration == expected.fileGeneration,
+        guard let state = source.state, state.incarnation == expectedState.incarnation,
+            state.fileGeneration == expectedState.fileGeneration,
             state.appliedUpTo >= slot, source.recordedAuxiliaryTablesHash != nil
         else { return nil }
         // Ask for 1.5 times the file's size, since a salvage keeps a temporary list of all keys beside the copy.
         try progress.beginRepair(needing: byteCount + byteCount / 2, beside: copyPath, environment)
         do throws(StorageError) {
             _ = try TableSalvage.run(
-                from: source, to: copyPath, as: expected.owner, slot: .exactly(state.appliedUpTo), in: environment)
+                from: source, to: copyPath, as: expectedState.owner, slot: .exactly(state.appliedUpTo), in: environment)
         } catch {
             // Treat an SQL error as a failed repair, since damaged rows can make any statement fail.
             guard error.kind == .damaged || error.kind == .other else { throw error }
             return nil
         }
-        return try isProven(copyPath, by: source) ? state : nil
+        return try isProvablyComplete(copyPath, by: source) ? state : nil
     }
 
     /// Whether the copy has the same state row as the damaged table. The salvage has already checked the copy's rows against that row.
-    private func isProven(_ copyPath: String, by source: DamagedTable) throws(StorageError) -> Bool {
+    private func isProvablyComplete(_ copyPath: String, by source: DamagedTable) throws(StorageError) -> Bool {
         let connection = try Database.connect(copyPath, .immutable, vfs: environment.vfs)
         let (state, machineHash) = (try TableState.read(connection), try connection.integer("SELECT machine_hash FROM state"))
         return state?.contents == source.state?.contents && machineHash == source.recordedAuxiliaryTablesHash

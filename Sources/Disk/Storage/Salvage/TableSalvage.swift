@@ -152,7 +152,7 @@ package struct TableSalvage: ~Copyable {
     /// Derives the rows of transactions across shards from their records again, since no checksum covers their other columns.
     private func rewriteCrossShardTransactions(_ connection: borrowing Connection) throws(StorageError) {
         guard let parts = try CrossShardTransactionTable.readIfIntact(connection) else { return }
-        var written = TransactionParts.Written(TransactionParts())
+        var written = TransactionParts.PersistedState(TransactionParts())
         try connection.execute("DELETE FROM transaction_parts")
         try CrossShardTransactionTable.write(parts.takeChanges(since: &written), connection)
     }

@@ -7,7 +7,7 @@ struct DatabaseTemplate: Sendable {
     /// Where the `migrations.applied_at` values lie in `bytes`. Each new file gets the current time written at these offsets.
     private let migrationTimeByteOffsets: [Int]
     private let schemaSQLByName: [String: [UInt8]]
-    private let viewsAndTriggers: [DerivedSchema.Definition]
+    private let viewsAndTriggers: [ViewsAndTriggers.Definition]
 
     /// The template's value for `migrations.applied_at`. It is as long as a timestamp and occurs nowhere else, so it can be found and
     /// overwritten with the real time.
@@ -53,7 +53,7 @@ struct DatabaseTemplate: Sendable {
     /// The SQL of each table, index and view of a new file, by its name.
     static func schemaSQLByName(_ kind: DatabaseKind) throws(StorageError) -> [String: [UInt8]] { try template(kind).schemaSQLByName }
 
-    static func viewsAndTriggers(_ kind: DatabaseKind) throws(StorageError) -> [DerivedSchema.Definition] {
+    static func viewsAndTriggers(_ kind: DatabaseKind) throws(StorageError) -> [ViewsAndTriggers.Definition] {
         try template(kind).viewsAndTriggers
     }
 
@@ -78,7 +78,7 @@ struct DatabaseTemplate: Sendable {
         migrationTimeByteOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
         self.bytes = bytes
         schemaSQLByName = try Self.schemaSQLByName(in: connection)
-        viewsAndTriggers = try DerivedSchema.Definition.all(in: connection)
+        viewsAndTriggers = try ViewsAndTriggers.Definition.all(in: connection)
     }
 
     /// Returns one SQL script with the same result as all migrations. Running the migrations themselves would leave free pages in the

@@ -2,19 +2,19 @@ import DecreeSQLite
 
 /// Checks SQLite's own structures in a database file: the header, the b-trees and the list of free pages.
 enum FileStructure {
-    static let unwritableHeader: String = "its header forbids SQLite to write it"
+    static let unwritableHeaderMessage: String = "its header forbids SQLite to write it"
     private static let writeVersionOffset: Int = 18
 
     /// Runs SQLite's integrity check on the whole file. Returns a description of the damage, or nil if the file is intact.
     static func problem(of connection: borrowing Connection, findingsMax: Int) throws(StorageError) -> String? {
         // Check the free pages separately, since `integrity_check` of SQLite 3.40 may skip them in a file with views.
         if let problem = try run("integrity_check(\(findingsMax))", on: connection) { return problem }
-        if let problem = try problemOfFreePages(connection) { return problem }
-        return try hasUnwritableHeader(connection) ? unwritableHeader : nil
+        if let problem = try freelistProblem(connection) { return problem }
+        return try hasUnwritableHeader(connection) ? unwritableHeaderMessage : nil
     }
 
     /// Checks only the schema and the freelist, and returns the damage or nil. A wrong freelist makes SQLite overwrite pages in use.
-    static func problemOfFreePages(_ connection: borrowing Connection) throws(StorageError) -> String? {
+    static func freelistProblem(_ connection: borrowing Connection) throws(StorageError) -> String? {
         let check = "quick_check(sqlite_schema)"
         guard let problem = try run(check, on: connection) else { return nil }
         // Run the check again, since SQLite reports a failed read like damage. Only real damage is sure to give the same result.

@@ -72,7 +72,7 @@ enum Schema {
         try migrate(connection, kind, from: Int(version))
         try connection.execute("PRAGMA application_id = \(kind.applicationID)")
         try transaction.commit()
-        _ = try DerivedSchema.restore(in: connection, kind)
+        _ = try ViewsAndTriggers.restore(in: connection, kind)
     }
 
     static func migrate(_ connection: borrowing Connection, _ kind: DatabaseKind, from version: Int) throws(StorageError) {

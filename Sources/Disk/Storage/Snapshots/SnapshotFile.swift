@@ -115,7 +115,7 @@ enum SnapshotFile {
     static func upgradeSchema(_ path: String, _ vfs: String?) throws(StorageError) {
         let connection = try Database.connect(path, .readWrite, vfs: vfs)
         try Schema.upgrade(connection, .table)
-        _ = try DerivedSchema.restore(in: connection, .table)
+        _ = try ViewsAndTriggers.restore(in: connection, .table)
     }
 
     private static func withWriteConnection<Result>(

@@ -128,7 +128,7 @@ struct SnapshotFolder: Sendable {
     }
 
     /// Reads the whole snapshot, and returns whether it still has its size and hash. If not, it also deletes the snapshot.
-    mutating func keepOnlyIfIntact(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
+    mutating func verifyOrDelete(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: filePath(offer.slot)) == offer.byteCount,
             try SnapshotHash.ofFile(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.fileHash
         else {
@@ -142,7 +142,7 @@ struct SnapshotFolder: Sendable {
     mutating func readChunk(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
         // A snapshot is normally verified when it is offered. A peer that resumes a download after this node's restart skips that step, so
         // verify the file here.
-        if self[offer.slot].transferStage == .unused, try !keepOnlyIfIntact(offer) { return nil }
+        if self[offer.slot].transferStage == .unused, try !verifyOrDelete(offer) { return nil }
         let bytes = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
         let end = offset + UInt64(bytes.count)
         guard end == min(offer.byteCount, offset + UInt64(SnapshotChunk.bytesMax)) else {

@@ -55,7 +55,7 @@ struct SnapshotReceiver: Sendable {
             incoming.syncedBytes = incoming.storedBytes
             try writeProgressFile(incoming)
         } else if incoming.storedBytes.isMultiple(of: Self.bytesBetweenSyncs / 4) {
-            try fileSystem.writeBehind(partialFilePath(offer.slot), upTo: incoming.storedBytes)
+            try fileSystem.startWriteback(partialFilePath(offer.slot), upTo: incoming.storedBytes)
         }
         self.incoming = incoming
         return incoming.storedBytes

@@ -118,7 +118,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     private func offerIfIntactElseDelete(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
         let slot = offer.slot
         let isOffered: Bool? = try withSnapshotFile(offer, &state) { (state) throws(StorageError) in
-            guard try state.folder.keepOnlyIfIntact(offer) else { return nil }
+            guard try state.folder.verifyOrDelete(offer) else { return nil }
             // A snapshot from before this process started may have been made by an older release, which could copy damaged pages from its
             // table. The file's hash does not show such damage, so check the contents too.
             let isInherited = state.folder[slot].transferStage == .unused && state.folder[slot].isCoveredByTable
@@ -159,7 +159,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     private func verifySnapshotRows(at slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) {
         guard let offer = state.folder.snapshot(at: slot) else { return }
         _ = try withSnapshotFile(offer, &state) { (state) throws(StorageError) -> Bool? in
-            guard try state.folder.keepOnlyIfIntact(offer) else { return nil }
+            guard try state.folder.verifyOrDelete(offer) else { return nil }
             guard let damage = try findDamage(in: state.folder.filePath(slot)) else { return true }
             table.damageReporter.reportSuspectedDamage("its copy is damaged: \(damage)")
             return nil

@@ -24,20 +24,20 @@ extension TableStore {
             try table.resizeCaches(byteCount: share.bytesPerCache, isIdle: !goesOn)
             return goesOn
         }
-        if before - share.bytesPerCache >= Self.heapTrimThresholdBytes { FreeMemory.scheduleTrim() }
+        if before - share.bytesPerCache >= Self.heapTrimThresholdBytes { HeapTrimmer.scheduleTrim() }
         guard goesOn == true else { return }
         executor.enqueue(after: TableCacheShare.renewalInterval) { [weak self] in self?.rebalanceCacheMemory(share) }
-        if let scan = table.perform({ (table) throws(StorageError) in table.claimHintScan() }), let scan { continueScan(scan) }
+        if let scan = table.perform({ (table) throws(StorageError) in table.claimHintScan() }), let scan { continueHintScan(scan) }
     }
 
-    private func continueScan(_ scan: HintScan) {
+    private func continueHintScan(_ scan: RowIDHintScan) {
         readerExecutor.enqueue { [self] in
             guard !table.isClosing else { return }
             var next = scan
             let hints = next.step()
             executor.enqueue { [self, next] in
-                let isOfUse = table.perform { (table) throws(StorageError) in table.tryRemembering(hints, from: next) }
-                if isOfUse == true, !next.isDone { continueScan(next) }
+                let isOfUse = table.perform { (table) throws(StorageError) in table.tryStoreRowIDHints(hints, from: next) }
+                if isOfUse == true, !next.isDone { continueHintScan(next) }
             }
         }
     }

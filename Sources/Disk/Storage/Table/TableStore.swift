@@ -61,7 +61,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         ) { state in
             executor.enqueue {
                 _ = guarded.perform { (table) throws(StorageError) in table.closeFileReader(at: state) }
-                FreeMemory.scheduleTrim()
+                HeapTrimmer.scheduleTrim()
             }
         }
         // Apply the entries that startup has left queued, and write the replayed changes, even if no further work arrives.
@@ -143,7 +143,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             // table's thread can do that while the event loop serves its sockets.
             if let answer = isCrowded ? table.withoutFileAccess(read) : read(&table) { return answer }
             // Let other inline reads retry the lock from now on. Otherwise reads of cached keys would queue behind this one's disk read.
-            if table.takeInlineReadMissedPage() { isPollingForDiskPages.store(true, ordering: .relaxed) }
+            if table.takeDidInlineReadMissPage() { isPollingForDiskPages.store(true, ordering: .relaxed) }
             return nil
         }
         if holdsLocks, !isReadTransactionEndScheduled.exchange(true, ordering: .relaxed) {
@@ -312,7 +312,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
                 after.callbacks.append { [self] in enqueueUnlessClosing(after: delay, pollForRequestedPages) }
             }
             // Put this event before `entriesApplied`, or the leader would propose another step for a long command that needs none.
-            if let wants = table.takeNeedsCommandStepIfChanged() { after.events.insert(.longCommandNeedsStep(wants), at: 0) }
+            if let wants = table.takeNeedsStepIfChanged() { after.events.insert(.longCommandNeedsStep(wants), at: 0) }
             for read in table.eventRecorder.longReadViews.takeReadsToStart() { after.callbacks.append { [self] in startLongRead(read) } }
             return after
         }

@@ -14,7 +14,7 @@ struct LedgerContents: Sendable {
         schemaVersion = Int(try connection.integer("PRAGMA user_version") ?? 0)
         guard schemaVersion > 0, let header = try LedgerHeader(connection) else { return nil }
         self.header = header
-        let newest = try Self.checkOpenRows(header, connection)
+        let newest = try Self.verifyUndecidedRows(header, connection)
         position = LedgerPosition(bootCount: header.identity.replica.boot.count, header.acceptor, newestSlot: newest)
     }
 
@@ -31,14 +31,14 @@ struct LedgerContents: Sendable {
     }
 
     /// Verifies the log rows above `chosenUpTo`, and returns the last slot that has a row, or `chosenUpTo` if there is none.
-    private static func checkOpenRows(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Slot {
+    private static func verifyUndecidedRows(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Slot {
         var last = header.acceptor.chosenUpTo
-        var mayHaveGaps = !proposesAllOpenSlots(header)
+        var mayHaveGaps = !mustHaveContiguousLog(header)
         let path = connection.path
         try scan(after: last, header, connection) { (slot, row) throws(StorageError) in
             switch row {
             case .leftoverOfCompactedSlot: break
-            case .damaged(let misplaced): throw .openRowDamaged(path, at: max(slot, misplaced ?? slot))
+            case .damaged(let misplaced): throw .undecidedRowDamaged(path, at: max(slot, misplaced ?? slot))
             case .intact(let slotted):
                 guard mayHaveGaps || slot == last.next else {
                     throw .ledgerLost(path, "it has lost what it had synced: its log has slot \(slot), and lacks slot \(last.next)")
@@ -53,7 +53,7 @@ struct LedgerContents: Sendable {
 
     /// Whether the log can't have gaps above `chosenUpTo`. That holds for a group's only member, which writes in order, once no older
     /// configuration governs an undecided slot.
-    private static func proposesAllOpenSlots(_ header: LedgerHeader) -> Bool {
+    private static func mustHaveContiguousLog(_ header: LedgerHeader) -> Bool {
         let history = header.configurationHistory
         guard history.hasSingleMember, let newest = history.configurations.last else { return false }
         let alpha = history.settings.last?.settings.alpha ?? Settings().alpha

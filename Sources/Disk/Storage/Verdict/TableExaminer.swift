@@ -13,7 +13,7 @@ struct ExaminedTable: Sendable {
 /// `-wal`. Otherwise all rows are checked, to tell whether the table or the checksums are wrong (docs/internals/page-sums.md).
 struct TableExaminer {
     /// Why the page checksums are not enough to trust a table, so that all of its rows have to be checked.
-    private enum Doubt {
+    private enum FullCheckReason {
         case noChecksums
         /// The caller wants all rows read, or release 0.6.0 stopped before it had checked them.
         case unchecked
@@ -21,7 +21,7 @@ struct TableExaminer {
     }
 
     let path: String
-    private let start: StartJudge
+    private let startupPlanner: StartupPlanner
     private let wal: WriteAheadLog
     private let filePages: RawPages
     /// The pages as SQLite would see them.
@@ -30,19 +30,19 @@ struct TableExaminer {
     private let stateInFile: TableState?
     private let stateWithWAL: TableState?
 
-    private var fileSystem: any StorageFileSystem { start.environment.fileSystem }
+    private var fileSystem: any StorageFileSystem { startupPlanner.environment.fileSystem }
 
-    init(path: String, _ start: StartJudge) throws(StorageError) {
+    init(path: String, _ startupPlanner: StartupPlanner) throws(StorageError) {
         self.path = path
-        self.start = start
-        wal = try WriteAheadLog(path: path + "-wal", start.environment.fileSystem)
-        filePages = try RawPages(path: path, start.environment.fileSystem)
+        self.startupPlanner = startupPlanner
+        wal = try WriteAheadLog(path: path + "-wal", startupPlanner.environment.fileSystem)
+        filePages = try RawPages(path: path, startupPlanner.environment.fileSystem)
         pages = try filePages.overlaid(with: wal, at: path + "-wal")
         stateInFile = try DamagedTable.intactState(in: filePages)
         stateWithWAL = pages.hasWALPages ? try DamagedTable.intactState(in: pages) : stateInFile
     }
 
-    var states: [TableState] { [stateInFile, stateWithWAL].compactMap(\.self) }
+    var intactStateRows: [TableState] { [stateInFile, stateWithWAL].compactMap(\.self) }
 
     /// Whether the `-wal` is outdated, truncated or damaged, so that applying it would hide commits that the main file has.
     var isFileAheadOfWAL: Bool { stateInFile?.appliedUpTo ?? .none > stateWithWAL?.appliedUpTo ?? .none }
@@ -59,27 +59,27 @@ struct TableExaminer {
         guard let state = history.newestState(matching: try newestChecksums(of: history.pagesWrittenSinceCheckpoint)) else {
             return try checkAllRows(expected, .suspectedDamage("its last commits do not match their sums"))
         }
-        if let problem = try misfitOfFile(history, state) { return try checkAllRows(expected, .suspectedDamage(problem)) }
+        if let problem = try mainFileMismatch(history, state) { return try checkAllRows(expected, .suspectedDamage(problem)) }
         var mismatch: Int?
         let slot = Result { () throws(StorageError) in
-            try readSlot(expected) { number, page in
+            try readAppliedSlot(expected) { number, page in
                 let stored = number <= state.pageChecksums.count ? state.pageChecksums[number - 1] : PageChecksum.unknown
                 if stored != PageChecksum.unknown, stored != Self.checksum(of: page, number) { mismatch = mismatch ?? number }
             }
         }
         if let mismatch { return try checkAllRows(expected, .suspectedDamage("page \(mismatch) does not match its sum")) }
         let table = ExaminedTable(appliedUpTo: try slot.get(), wal: wal, checksums: .stored(state))
-        guard start.readsAllRows else { return table }
+        guard startupPlanner.readsAllRows else { return table }
         _ = try checkAllRows(expected, .unchecked)
         return table
     }
 
     /// Describes how the main file is older, newer or shorter than the page checksums say, or returns nil. The `-wal` alone can't show
     /// that. Each batch writes the state row, so that row's page tells the file's age.
-    private func misfitOfFile(_ history: ChecksumHistory, _ state: ChecksumHistory.RecoveredState) throws(StorageError) -> String? {
+    private func mainFileMismatch(_ history: ChecksumHistory, _ state: ChecksumHistory.RecoveredState) throws(StorageError) -> String? {
         if isFileAheadOfWAL { return "its -wal is older than its file" }
         let statePage = RecordScan.stateTableRootPage
-        if !history.mayBeInFile(checksum: Self.checksum(of: try filePages.read(statePage), statePage), page: statePage) {
+        if !history.mayBeInMainFile(checksum: Self.checksum(of: try filePages.read(statePage), statePage), page: statePage) {
             // Accept a page that was torn by a power cut during a checkpoint, if the `-wal` still has it.
             let isTorn = try !BTreePage(statePage, of: filePages).isWellFormed || stateInFile == nil
             guard isTorn, wal.committedFrames.contains(where: { $0.page == statePage }) else {
@@ -102,7 +102,8 @@ struct TableExaminer {
     private static func checksum(of page: [UInt8], _ number: Int) -> UInt32 { page.withUnsafeBytes { PageChecksum.of($0, page: number) } }
 
     /// Returns the table's applied slot. It is `.none` if there is no state row, as when a process ended while creating the table.
-    private func readSlot(_ expected: TableState, inspecting inspect: @escaping (Int, [UInt8]) -> Void) throws(StorageError) -> Slot {
+    private func readAppliedSlot(_ expected: TableState, inspecting inspect: @escaping (Int, [UInt8]) -> Void) throws(StorageError) -> Slot
+    {
         try pages.withConnection(path, inspecting: inspect) { (connection) throws(StorageError) in
             guard try Schema.checkCompatibility(connection, .table) > 0, let state = try TableState.read(connection) else { return .none }
             try state.checkMatches(expected, path: path)
@@ -110,11 +111,12 @@ struct TableExaminer {
         }
     }
 
-    private func checkAllRows(_ expected: TableState, _ doubt: Doubt) throws(StorageError) -> ExaminedTable {
+    private func checkAllRows(_ expected: TableState, _ doubt: FullCheckReason) throws(StorageError) -> ExaminedTable {
         var reason: String? = if case .suspectedDamage(let reason) = doubt { reason } else { nil }
         let progress = IntegrityCheckReporter(
-            ofTable: path, byteCount: pages.pageCount * RawPages.pageBytes, progressHandler: start.environment.onIntegrityCheckProgress)
-        try progress.announce()
+            ofTable: path, byteCount: pages.pageCount * RawPages.pageBytes,
+            progressHandler: startupPlanner.environment.onIntegrityCheckProgress)
+        try progress.reportProgress()
         var metered = pages
         metered.progress = progress
         let slot = try metered.withConnection(path) { (connection) throws(StorageError) -> Slot in
@@ -132,6 +134,6 @@ struct TableExaminer {
             try FileStructure.requireExpectedPageSize(connection)
             return state.appliedUpTo
         }
-        return ExaminedTable(appliedUpTo: slot, wal: wal, checksums: .checkedRows(doubt: reason))
+        return ExaminedTable(appliedUpTo: slot, wal: wal, checksums: .recomputed(doubt: reason))
     }
 }

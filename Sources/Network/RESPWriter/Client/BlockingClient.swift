@@ -45,7 +45,7 @@ package final class BlockingClient<Stream: BlockingStream> {
             } catch {
                 throw .malformed(error)
             }
-            guard reader.waitingBytes <= reader.bulkBytesMax else { throw .tooLarge }
+            guard reader.unparsedByteCount <= reader.bulkBytesMax else { throw .tooLarge }
             let bytes = try stream.receive()
             bytes.withUnsafeBytes { reader.append($0) }
         }

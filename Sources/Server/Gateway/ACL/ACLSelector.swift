@@ -16,7 +16,7 @@ struct ACLSelector: Hashable, Sendable {
 
     /// The commands that this selector allows, each identified by its `CommandSpecification` object. `commandRules` keeps the rules that
     /// produced this set, such as `+get`, for printing.
-    private(set) var allowedCommandIdentities: Set<ObjectIdentifier> = []
+    private(set) var allowedCommandIDs: Set<ObjectIdentifier> = []
     private var commandRules = ["-@all"]
     /// The first arguments with which an otherwise forbidden command is allowed, in lower case. For example, `+select|0` allows only
     /// `SELECT 0`.
@@ -30,7 +30,7 @@ struct ACLSelector: Hashable, Sendable {
     private var allowedDatabases: Set<Int64>?
 
     static let unrestricted = ACLSelector(
-        allowedCommandIdentities: allCommands, commandRules: ["+@all"], keyPatterns: [.allKeys], allowsAllKeys: true, channelPatterns: ["*"]
+        allowedCommandIDs: allCommands, commandRules: ["+@all"], keyPatterns: [.allKeys], allowsAllKeys: true, channelPatterns: ["*"]
     )
 
     /// The command rules as `ACL GETUSER` prints them. `keyRulesText` and `channelRulesText` do the same for keys and channels.
@@ -54,16 +54,16 @@ struct ACLSelector: Hashable, Sendable {
     // MARK: - Applying ACL rules
 
     /// Applies one rule of `ACL SETUSER`, such as `+get` or `~cache:*`, to this selector.
-    mutating func apply(_ rule: String) throws(RuleProblem) {
+    mutating func apply(_ rule: String) throws(ACLRuleError) {
         let word = rule.lowercased()
         let rest = String(rule.dropFirst())
         switch (word, rule.first) {
         case ("allcommands", _), ("+@all", _):
-            allowedCommandIdentities = Self.allCommands
+            allowedCommandIDs = Self.allCommands
             allowedFirstArguments = [:]
             commandRules = ["+@all"]
         case ("nocommands", _), ("-@all", _):
-            allowedCommandIdentities = []
+            allowedCommandIDs = []
             allowedFirstArguments = [:]
             commandRules = ["-@all"]
         case ("allkeys", _): try allowKeyPattern("*", .readWrite)
@@ -76,46 +76,46 @@ struct ACLSelector: Hashable, Sendable {
         case ("resetdbs", _): allowedDatabases = []
         case _ where word.hasPrefix("db="):
             let numbers = word.dropFirst(3).split(separator: ",", omittingEmptySubsequences: false).map { Int64($0) }
-            guard numbers.allSatisfy({ $0 ?? -1 >= 0 }) else { throw RuleProblem("write db=0,1 with the numbers of databases") }
+            guard numbers.allSatisfy({ $0 ?? -1 >= 0 }) else { throw ACLRuleError("write db=0,1 with the numbers of databases") }
             allowedDatabases = Set(numbers.compactMap(\.self))
         case (_, "+"), (_, "-"): try applyCommandRule(String(decoding: Self.lowercased(rest.utf8), as: UTF8.self), rule.first == "+")
         case (_, "~"): try allowKeyPattern(rest, .readWrite)
         case (_, "%"):
             let uses: [String: KeyUse.Access] = ["R": .read, "W": .write, "RW": .readWrite, "WR": .readWrite]
             guard let tilde = rest.firstIndex(of: "~"), let use = uses[rest[..<tilde].uppercased()] else {
-                throw RuleProblem("write %R~pattern, %W~pattern or %RW~pattern")
+                throw ACLRuleError("write %R~pattern, %W~pattern or %RW~pattern")
             }
             try allowKeyPattern(String(rest[rest.index(after: tilde)...]), use)
         case (_, "&"):
-            guard !allowsAllChannels else { throw RuleProblem("all channels are allowed already: begin with resetchannels") }
+            guard !allowsAllChannels else { throw ACLRuleError("all channels are allowed already: begin with resetchannels") }
             if !channelPatterns.contains(where: { $0.utf8.elementsEqual(rest.utf8) }) { channelPatterns.append(rest) }
-        default: throw RuleProblem("there is no such rule")
+        default: throw ACLRuleError("there is no such rule")
         }
     }
 
     /// Allows or forbids `subject`, which is a command such as `get`, a subcommand such as `client|list`, a category such as `@read`, or a
     /// command with a first argument such as `select|0`.
-    private mutating func applyCommandRule(_ subject: String, _ isAllowed: Bool) throws(RuleProblem) {
+    private mutating func applyCommandRule(_ subject: String, _ isAllowed: Bool) throws(ACLRuleError) {
         let affected: [CommandSpecification]
         if subject.hasPrefix("@"), let category = CommandDescription.Category(rawValue: String(subject.dropFirst())) {
             affected = CommandTable.allWithSubcommands.filter { $0.categories.contains(category) }
         } else if let command = CommandTable.findByFullName(subject) {
             affected = [command] + command.subcommands
         } else if let (name, argument) = Self.commandAndFirstArgument(in: subject) {
-            guard isAllowed else { throw RuleProblem("a first argument can only be allowed: write -\(name) +\(name)|ARGUMENT") }
+            guard isAllowed else { throw ACLRuleError("a first argument can only be allowed: write -\(name) +\(name)|ARGUMENT") }
             guard !argument.isEmpty, !argument.contains(where: { $0 <= UInt8(ascii: " ") || $0 == UInt8(ascii: "|") }) else {
-                throw RuleProblem("write one first argument without spaces, as in +select|0")
+                throw ACLRuleError("write one first argument without spaces, as in +select|0")
             }
             if let command = CommandTable.findByFullName(name) {
                 allowedFirstArguments[ObjectIdentifier(command), default: []].insert(argument)
             }
             affected = []
         } else {
-            guard UnsupportedRedisCommands.contains(subject) else { throw RuleProblem("there is no such command or category") }
+            guard UnsupportedRedisCommands.contains(subject) else { throw ACLRuleError("there is no such command or category") }
             affected = []
         }
         let identifiers = affected.map(ObjectIdentifier.init)
-        if isAllowed { allowedCommandIdentities.formUnion(identifiers) } else { allowedCommandIdentities.subtract(identifiers) }
+        if isAllowed { allowedCommandIDs.formUnion(identifiers) } else { allowedCommandIDs.subtract(identifiers) }
         for identifier in identifiers { allowedFirstArguments[identifier] = nil }
         commandRules.removeAll { $0.dropFirst() == subject || $0.dropFirst().hasPrefix(subject + "|") }
         commandRules.append((isAllowed ? "+" : "-") + subject)
@@ -137,12 +137,12 @@ struct ACLSelector: Hashable, Sendable {
         bytes.map { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 ? $0 + 32 : $0 }
     }
 
-    private mutating func allowKeyPattern(_ pattern: String, _ use: KeyUse.Access) throws(RuleProblem) {
+    private mutating func allowKeyPattern(_ pattern: String, _ use: KeyUse.Access) throws(ACLRuleError) {
         if pattern == "*", use == .readWrite {
             keyPatterns = [.allKeys]
             allowsAllKeys = true
         } else if allowsAllKeys {
-            throw RuleProblem("all keys are allowed already: begin with resetkeys")
+            throw ACLRuleError("all keys are allowed already: begin with resetkeys")
         } else if let same = keyPatterns.firstIndex(where: { $0.text.utf8.elementsEqual(pattern.utf8) }) {
             // Merge the access of rules with an identical pattern, as Redis does: `%R~a*` and `%W~a*` give `~a*`. Patterns that only
             // overlap stay separate.
@@ -160,7 +160,7 @@ struct ACLSelector: Hashable, Sendable {
     func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
         // Commands flagged `noAuth`, such as `AUTH`, `HELLO` and `QUIT`, are always allowed, so that any client can log in and leave.
         guard
-            allowedCommandIdentities.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth)
+            allowedCommandIDs.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth)
                 || allowsFirstArgument(of: command, arguments)
         else { return .command(command.name) }
         if let allowedDatabases,

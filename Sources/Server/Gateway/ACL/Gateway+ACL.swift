@@ -54,7 +54,7 @@ extension Gateway {
                 client.user = users.unauthenticatedClientUser
             }
             guard client.user?.selectors != former?.selectors else { continue }
-            if aclStillAllowsPushMessages(client) {
+            if aclAllowsPushes(client) {
                 updateTrackingAfterACLChange(client)
                 handler.reauthorizeWaitingRequests()
             } else {
@@ -84,7 +84,7 @@ extension Gateway {
 
     /// Whether the client's current ACL rules still allow everything that pushes messages to it: its subscriptions, `MONITOR` and
     /// `CLIENT TRACKING`.
-    private func aclStillAllowsPushMessages(_ client: ClientState) -> Bool {
+    private func aclAllowsPushes(_ client: ClientState) -> Bool {
         var requests: [[[UInt8]]] = []
         for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.commandNames.subscribed.utf8), $0] } }
         if shared.clients.withLock({ $0.monitorClientIDs.contains(client.id) }) { requests.append([Array("monitor".utf8)]) }

@@ -13,20 +13,20 @@ package enum PasswordSource: Hashable, Sendable {
     /// A `Reader` that always throws. It is the default for ACL rules that do not come from a configuration file, since those must not read
     /// variables or files.
     package static func alwaysFailingReader(_ source: PasswordSource) throws -> String {
-        throw RuleProblem("only the users' files may have this rule")
+        throw ACLRuleError("only the users' files may have this rule")
     }
 
     /// Parses a `password-env=` or `password-file=` rule. Returns nil for any other rule.
-    init?(rule: String) throws(RuleProblem) {
+    init?(rule: String) throws(ACLRuleError) {
         let value = String(rule.drop { $0 != "=" }.dropFirst())
         switch rule.prefix(while: { $0 != "=" }).lowercased() {
         case "password-env":
             guard !value.isEmpty, value.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }) else {
-                throw RuleProblem("write the variable's name alone, as in password-env=APP_PASSWORD")
+                throw ACLRuleError("write the variable's name alone, as in password-env=APP_PASSWORD")
             }
             self = .environmentVariable(value)
         case "password-file":
-            guard !value.isEmpty else { throw RuleProblem("name the file, as in password-file=/run/secrets/app") }
+            guard !value.isEmpty else { throw ACLRuleError("name the file, as in password-file=/run/secrets/app") }
             self = .file(value)
         default: return nil
         }

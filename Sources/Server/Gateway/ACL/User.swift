@@ -73,16 +73,16 @@ struct UserDefinition {
 
     /// Applies a rule that a client has sent with `ACL SETUSER`. Throws if the rule removes a password that the user does not have. The
     /// same rule is tolerated in an ACL file, because earlier releases accepted such files.
-    mutating func applySetUserRule(_ rule: String) throws(RuleProblem) {
+    mutating func applySetUserRule(_ rule: String) throws(ACLRuleError) {
         let count = passwordHashes.count
         try apply(rule)
         if rule.first == "<" || rule.first == "!", passwordHashes.count == count {
-            throw RuleProblem("The password you are trying to remove from the user does not exist")
+            throw ACLRuleError("The password you are trying to remove from the user does not exist")
         }
     }
 
     /// Applies one ACL rule, which is a single word or a whole selector in parentheses.
-    private mutating func apply(_ rule: String) throws(RuleProblem) {
+    private mutating func apply(_ rule: String) throws(ACLRuleError) {
         switch rule.lowercased() {
         case "on": isEnabled = true
         case "off": isEnabled = false
@@ -98,7 +98,7 @@ struct UserDefinition {
         case "sanitize-payload", "skip-sanitize-payload": break
         default:
             if rule.hasPrefix("(") {
-                guard rule.hasSuffix(")") else { throw RuleProblem("a selector ends with ')'") }
+                guard rule.hasSuffix(")") else { throw ACLRuleError("a selector ends with ')'") }
                 var selector = ACLSelector()
                 for word in rule.dropFirst().dropLast().split(separator: " ") { try selector.apply(String(word)) }
                 additionalSelectors.append(selector)
@@ -109,7 +109,7 @@ struct UserDefinition {
     }
 
     /// Applies a rule that adds or removes a password or its hash. Returns false if the rule is of another kind.
-    private mutating func applyIfPasswordRule(_ rule: String) throws(RuleProblem) -> Bool {
+    private mutating func applyIfPasswordRule(_ rule: String) throws(ACLRuleError) -> Bool {
         let rest = String(rule.dropFirst())
         switch rule.first {
         case ">", "<":
@@ -117,7 +117,7 @@ struct UserDefinition {
             addOrRemovePasswordHash(hash, adds: rule.first == ">")
         case "#", "!":
             guard rest.utf8.count == 64, rest.allSatisfy({ "0123456789abcdef".contains($0) }) else {
-                throw RuleProblem("a password's hash has 64 digits, 0 to 9 and a to f: SHA-256")
+                throw ACLRuleError("a password's hash has 64 digits, 0 to 9 and a to f: SHA-256")
             }
             addOrRemovePasswordHash(rest, adds: rule.first == "#")
         default: return false
@@ -135,7 +135,7 @@ struct UserDefinition {
 extension UserDefinition {
     /// Rules that show that Redis or Valkey wrote an ACL line, and not a person: `ACL SAVE` and `ACL LIST` put at least one of them into
     /// every line.
-    private static let rulesTypicalOfACLSave: Set<String> = [
+    private static let generatedLineMarkers: Set<String> = [
         "sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*",
     ]
 
@@ -144,39 +144,39 @@ extension UserDefinition {
     var redactedName: String { name.firstIndex { "><#!".contains($0) }.map { "\(name[...$0])…" } ?? name }
 
     /// Parses a line of the form `user NAME RULE …`.
-    init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.alwaysFailingReader) throws(RuleProblem) {
+    init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.alwaysFailingReader) throws(ACLRuleError) {
         let words = Self.joiningParenthesizedRules(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
-        guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
+        guard words.first?.lowercased() == "user", words.count > 1 else { throw ACLRuleError("a user's line begins with: user NAME") }
         self.init(name: words[1])
         for index in words.indices.dropFirst(2) {
-            do throws(RuleProblem) { try apply(words[index], readingPasswordWith: read) } catch {
+            do throws(ACLRuleError) { try apply(words[index], readingPasswordWith: read) } catch {
                 // Quote the bad rule only if it is clearly about commands, keys or channels. Any other word may be a mistyped password, or
                 // the rest of a password with a space, and must not reach the log.
                 let isShown: Bool =
                     "+-~%&".contains(words[index].first ?? " ") && !words[index - 1...index].joined().contains { "><".contains($0) }
-                let cause = Self.layoutMistake(at: words[index]) ?? error.text
-                throw RuleProblem("user \(redactedName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(cause)")
+                let cause = Self.formattingMistakeHint(at: words[index]) ?? error.text
+                throw ACLRuleError("user \(redactedName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(cause)")
             }
         }
         // An enabled user without a password can't log in, so reject the line as a mistake. But accept it if Redis or Valkey generated it,
         // so that their ACL files load unchanged.
-        if isEnabled, !acceptsAnyPassword, passwordHashes.isEmpty, Self.rulesTypicalOfACLSave.isDisjoint(with: words) {
-            throw RuleProblem("user \(redactedName) is on and has no password: write one as #HASH, or nopass, or off")
+        if isEnabled, !acceptsAnyPassword, passwordHashes.isEmpty, Self.generatedLineMarkers.isDisjoint(with: words) {
+            throw ACLRuleError("user \(redactedName) is on and has no password: write one as #HASH, or nopass, or off")
         }
     }
 
     /// Returns a hint if an invalid rule looks like a formatting mistake, such as a comment at the end of a line. Such comments are not
     /// allowed, because a mistyped `#HASH` would then hide the rest of the line, including rules that restrict the user.
-    private static func layoutMistake(at word: String) -> String? {
+    private static func formattingMistakeHint(at word: String) -> String? {
         if word == "user" { return "each user needs a line of its own; in a cluster file, write 'users: |', since '>' joins lines" }
         guard word.first == "#", word.count == 1 || word.count < 32 && !word.dropFirst().allSatisfy(\.isHexDigit) else { return nil }
         return "a comment needs a line of its own: here, # begins a password's hash of 64 digits"
     }
 
-    private mutating func apply(_ rule: String, readingPasswordWith read: PasswordSource.Reader) throws(RuleProblem) {
+    private mutating func apply(_ rule: String, readingPasswordWith read: PasswordSource.Reader) throws(ACLRuleError) {
         guard let source = try PasswordSource(rule: rule) else { return try apply(rule) }
         let password: String
-        do { password = try read(source) } catch { throw RuleProblem("\(error)") }
+        do { password = try read(source) } catch { throw ACLRuleError("\(error)") }
         addOrRemovePasswordHash(Array(password.utf8).withUnsafeBytes(passwordHash), adds: true)
     }
 
@@ -195,7 +195,7 @@ extension UserDefinition {
 }
 
 /// The error for an invalid ACL rule.
-struct RuleProblem: Error, Hashable, CustomStringConvertible {
+struct ACLRuleError: Error, Hashable, CustomStringConvertible {
     let text: String
     init(_ text: String) { self.text = text }
 

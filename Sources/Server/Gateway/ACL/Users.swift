@@ -1,6 +1,6 @@
 /// The ACL users of a cluster, by name.
 ///
-/// Users are defined in files with Redis's ACL syntax, and `UserChanges` adds what clients have changed at run time. Each `User` has one or
+/// Users are defined in files with Redis's ACL syntax, and `ACLUserChanges` adds what clients have changed at run time. Each `User` has one or
 /// more selectors (`ACLSelector`), which are sets of allowed commands, keys and channels. The value is immutable, so each event loop checks
 /// requests against its own copy without a lock.
 package struct Users: Sendable {
@@ -36,7 +36,7 @@ package struct Users: Sendable {
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             guard let first = line.first(where: { !$0.isWhitespace }), first != "#" else { continue }
             let definition: UserDefinition
-            do throws(RuleProblem) { definition = try UserDefinition(line: line, read: read) } catch {
+            do throws(ACLRuleError) { definition = try UserDefinition(line: line, read: read) } catch {
                 throw UsersFileError(lineNumber: index + 1, message: error.text)
             }
             guard users.updateValue(User(definition), forKey: definition.name) == nil else {
@@ -79,14 +79,14 @@ package struct Users: Sendable {
         guard let user = login == nil ? unauthenticatedClientUser : named, let status = CommandTable.findByFullName("decree|status") else {
             return false
         }
-        return user.selectors.contains { $0.allowedCommandIdentities.contains(ObjectIdentifier(status)) }
+        return user.selectors.contains { $0.allowedCommandIDs.contains(ObjectIdentifier(status)) }
     }
 
     subscript(name: String) -> User? { byName[name] }
 
     package var needsLogin: Bool { unauthenticatedClientUser == nil }
 
-    package var isOpen: Bool { unauthenticatedClientUser?.isUnrestricted == true }
+    package var allowsAnonymousFullAccess: Bool { unauthenticatedClientUser?.isUnrestricted == true }
 
     /// Whether no user can log in, because each is `off` or has no password.
     package var locksEverybodyOut: Bool {
@@ -95,7 +95,7 @@ package struct Users: Sendable {
 
     /// Whether ACLs can deny anything. False only if the sole user is `default` with all rights and no password, as when no users are
     /// defined.
-    package var restrictsAnybody: Bool { byName.count > 1 || !isOpen }
+    package var restrictsAnybody: Bool { byName.count > 1 || !allowsAnonymousFullAccess }
 
     /// The user of a client that has not authenticated. Nil if authentication is required.
     var unauthenticatedClientUser: User? { byName["default"].flatMap { $0.isEnabled && $0.acceptsAnyPassword ? $0 : nil } }

@@ -62,7 +62,7 @@ final class BlockedCommand {
     /// immediately, because the leader may have reserved it for a client that blocked earlier.
     private static let gracePeriodAfterTimeout: TimeAmount = .milliseconds(250)
     private static let putBackAttemptsMax: Int = 600
-    static let nodeStops = RequestError("UNAVAILABLE this node stops: nothing happened")
+    static let nodeStoppingError = RequestError("UNAVAILABLE this node stops: nothing happened")
 
     private let gateway: Gateway
     private let timeoutMilliseconds: Int64
@@ -94,7 +94,7 @@ final class BlockedCommand {
         nonBlockingCommand = request.nonBlockingCommand
         timeoutMilliseconds = request.waitCondition.timeoutMilliseconds
         leaderWaitRequest = AwaitElements(
-            request.waitCondition, arrival: gateway.makeUniqueBlockingStartTime(notBefore: Int64(clamping: gateway.wallClockMicroseconds()))
+            request.waitCondition, arrival: gateway.uniqueBlockingTimestamp(notBefore: Int64(clamping: gateway.wallClockMicroseconds()))
         )
     }
 
@@ -112,10 +112,10 @@ final class BlockedCommand {
         // `XREADGROUP` is run once without blocking before it waits, because waiting alone does not register the consumer with its group.
         // That run is skipped if the client made the same one within the last second, to save a busy consumer an extra write each time.
         let isKnown: Bool =
-            client.lastStreamConsumerRegistration.map { $0.command == nonBlockingCommand && client.lastRequestAt - $0.at < .seconds(1) }
+            client.lastConsumerRegistration.map { $0.command == nonBlockingCommand && client.lastRequestAt - $0.at < .seconds(1) }
             ?? false
         guard isConsumerGroupRead, !isKnown else { return waitAtLeader() }
-        client.lastStreamConsumerRegistration = (nonBlockingCommand, client.lastRequestAt)
+        client.lastConsumerRegistration = (nonBlockingCommand, client.lastRequestAt)
         sendNonBlockingCommand()
     }
 
@@ -202,7 +202,7 @@ final class BlockedCommand {
                 // If the command has failed, or may have popped from another of its keys, the element that the leader reserved for this
                 // client can still be reserved. Setting `isQueuedAtLeader` makes `end` tell the leader to release it.
                 let hasFailed = if case .outcome(.failed) = reply { true } else { false }
-                if leaderWaitRequest.takesElement, leaderWaitRequest.keys.count > 1 || hasFailed { isQueuedAtLeader = true }
+                if leaderWaitRequest.consumesElement, leaderWaitRequest.keys.count > 1 || hasFailed { isQueuedAtLeader = true }
                 return end(with: reply)
             }
             if let abortError { return end(with: .failure(abortError)) }

@@ -23,7 +23,7 @@ struct ClientTracking {
         var cachingChoice: Bool?
         /// Whether the next command resets `cachingChoice`. It is set when a command begins, because `CLIENT CACHING` applies to one
         /// command only.
-        var isCachingChoiceUsedUp: Bool = false
+        var isCachingChoiceConsumed: Bool = false
         /// Whether the client wants no invalidations for its own writes (`NOLOOP`).
         var ignoresOwnWrites: Bool = false
         /// A random number that the client's scripts carry into the log, so that `NOLOOP` can recognize the changes that they make. The
@@ -35,8 +35,8 @@ struct ClientTracking {
         /// Called when a command or transaction begins. Resets a `CLIENT CACHING YES|NO` that applied to the previous one, even if that one
         /// read no key.
         mutating func expireCachingChoice() {
-            if isCachingChoiceUsedUp { cachingChoice = nil }
-            isCachingChoiceUsedUp = true
+            if isCachingChoiceConsumed { cachingChoice = nil }
+            isCachingChoiceConsumed = true
         }
     }
 

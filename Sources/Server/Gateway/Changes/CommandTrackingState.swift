@@ -28,7 +28,7 @@ final class CommandTrackingState {
     init(running procedure: Procedure, _ client: ClientState, _ gateway: Gateway) {
         keysReadByScript = procedure.keys
         writtenKeys = Set(procedure.keys)
-        changeCounterAtScriptStart = gateway.markScriptStartForTracking(client)
+        changeCounterAtScriptStart = gateway.beginScriptTracking(client)
     }
 
     /// Postpones an invalidation until after the reply, if this command may have caused it, and returns whether it did. Invalidations of

@@ -33,11 +33,11 @@ extension Gateway {
     /// contact with its peers, every shard triggers this. So further calls within 50 ms are combined into one later invalidation.
     private func invalidateAllClientCaches() {
         guard shared.clients.withLock({ !$0.tracking.modesByClient.isEmpty }) else { return }
-        cacheFlushRequestsDuringCooldown = cacheFlushRequestsDuringCooldown.map { $0 + 1 } ?? 0
-        guard cacheFlushRequestsDuringCooldown == 0 else { return }
+        coalescedCacheFlushCount = coalescedCacheFlushCount.map { $0 + 1 } ?? 0
+        guard coalescedCacheFlushCount == 0 else { return }
         withClientDirectory { $0.invalidateAllClientCaches() }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [weak self] in
-            if let count = self?.cacheFlushRequestsDuringCooldown.take(), count > 0 { self?.invalidateAllClientCaches() }
+            if let count = self?.coalescedCacheFlushCount.take(), count > 0 { self?.invalidateAllClientCaches() }
         }
     }
 
@@ -116,12 +116,12 @@ extension Gateway {
 
     /// Returns the node's counter of key changes, or nil if the client does not cache what it reads. It is read before a script is sent, so
     /// that `trackScriptKeysAndListChanged` can later tell which keys have changed while the script ran.
-    func markScriptStartForTracking(_ client: ClientState) -> UInt64? {
+    func beginScriptTracking(_ client: ClientState) -> UInt64? {
         takeShouldTrackKeys(nil, client) ? shared.clients.withLock { $0.tracking.recentChanges.startRecordingAndGetCounter() } : nil
     }
 
     /// Starts `CLIENT TRACKING` for the keys that a script has read. Returns those that may have changed since the script was sent, which
-    /// the caller has to invalidate. `mark` is the result of `markScriptStartForTracking`.
+    /// the caller has to invalidate. `mark` is the result of `beginScriptTracking`.
     func trackScriptKeysAndListChanged(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
         withClientDirectory { clients in
             let changed = clients.tracking.trackScriptKeysAndListChanged(client.id, keys, since: mark)

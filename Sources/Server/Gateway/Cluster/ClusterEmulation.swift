@@ -37,7 +37,7 @@ struct ClusterEmulation {
     /// Assigns a primary node to the client's machine if it has none. The reply is delayed until the other nodes have had time to learn of
     /// that, so that all of them name the same primary.
     func replyAfterAssigningPrimary(_ reply: @escaping (SlotMap) -> Reply) -> Action {
-        .replyFromAllLoops { completion in
+        .asyncReply { completion in
             gateway.sentinelEmulation.whenNodeHasStarted {
                 _ = gateway.sentinelEmulation.assignPrimaryIfNeeded(for: client)
                 whenNodesAgreeOnPrimary {

@@ -19,7 +19,7 @@ enum ACLCommands {
     private static let subcommands: [CommandSpecification] = [
         // Syntax: `ACL CAT [category]`.
         CommandSpecification(
-            "acl|cat", arity: -2, .anyServerStateNoScript, .server, since: "6.0.0",
+            "acl|cat", arity: -2, .noscriptLoadingStale, .server, since: "6.0.0",
             "Lists the categories of commands, or the commands of one."
         ) { arguments, _, _ in
             guard arguments.count <= 3 else { throw RequestError.wrongArity("acl|cat") }
@@ -45,7 +45,7 @@ enum ACLCommands {
         },
         // Syntax: `ACL GENPASS [bits]`.
         CommandSpecification(
-            "acl|genpass", arity: -2, .anyServerStateNoScript, .server, since: "6.0.0", "Makes a random password."
+            "acl|genpass", arity: -2, .noscriptLoadingStale, .server, since: "6.0.0", "Makes a random password."
         ) { arguments, _, _ in
             guard arguments.count <= 3 else { throw RequestError.wrongArity("acl|genpass") }
             let bitCount = arguments.count == 3 ? try arguments.number(at: 2) : 256
@@ -78,7 +78,7 @@ enum ACLCommands {
             "acl|users", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users' names."
         ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.name) })) },
         CommandSpecification(
-            "acl|whoami", arity: 2, .anyServerStateNoScript, .server, since: "6.0.0", "Returns the connection's user."
+            "acl|whoami", arity: 2, .noscriptLoadingStale, .server, since: "6.0.0", "Returns the connection's user."
         ) { _, client, _ in .reply(.text(client.user?.name ?? "default")) },
     ]
 
@@ -94,7 +94,7 @@ enum ACLCommands {
                 throw RequestError("ERR a change of users may have 65536 bytes: split it")
             }
             let request = try request(arguments)
-            return .replyFromAllLoops { reply in gateway.service.administer(.nodeWide(.changeUsers(request))) { reply(Reply($0)) } }
+            return .asyncReply { reply in gateway.service.administer(.nodeWide(.changeUsers(request))) { reply(Reply($0)) } }
         }
     }
 

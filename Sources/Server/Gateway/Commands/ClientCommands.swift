@@ -11,7 +11,7 @@ enum ClientCommands {
     private static let subcommands: [CommandSpecification] = [
         TrackingCommands.cachingCommand,
         CommandSpecification(
-            "client|getname", arity: 2, .anyServerStateNoScript, .connection, since: "2.6.9", "Returns the name of the connection."
+            "client|getname", arity: 2, .noscriptLoadingStale, .connection, since: "2.6.9", "Returns the name of the connection."
         ) { _, client, _ in .reply(client.name.isEmpty ? .null : .text(client.name)) },
         TrackingCommands.getRedirectCommand,
         .helpSubcommand("client", .connection, categories: [.connection]),
@@ -19,10 +19,10 @@ enum ClientCommands {
             "client|kill", arity: -3, .administrative, .connection, since: "2.4.0", complexity: "O(N)",
             "Closes connections of this node: one by its address, or all that match.", handler: killClients),
         CommandSpecification(
-            "client|id", arity: 2, .anyServerStateNoScript, .connection, since: "5.0.0", "Returns the identifier of the connection."
+            "client|id", arity: 2, .noscriptLoadingStale, .connection, since: "5.0.0", "Returns the identifier of the connection."
         ) { _, client, _ in .reply(.integer(Int64(client.id))) },
         CommandSpecification(
-            "client|info", arity: 2, .anyServerStateNoScript, .connection, tips: [.anyOutput], since: "6.2.0",
+            "client|info", arity: 2, .noscriptLoadingStale, .connection, tips: [.anyOutput], since: "6.2.0",
             "Returns information about the connection."
         ) { _, client, gateway in .reply(.verbatim(client.clientListLine(at: gateway.eventLoop.now) + "\n")) },
         CommandSpecification(
@@ -32,7 +32,7 @@ enum ClientCommands {
             "client|no-evict", arity: 3, .administrative, .connection, since: "7.0.0", "Accepted; nothing is evicted.",
             handler: validateOnOffAndIgnore),
         CommandSpecification(
-            "client|no-touch", arity: 3, .anyServerStateNoScript, .connection, since: "7.2.0", "Accepted; reads touch nothing.",
+            "client|no-touch", arity: 3, .noscriptLoadingStale, .connection, since: "7.2.0", "Accepted; reads touch nothing.",
             handler: validateOnOffAndIgnore),
         // Syntax: `CLIENT PAUSE milliseconds [WRITE | ALL]`.
         CommandSpecification(
@@ -54,7 +54,7 @@ enum ClientCommands {
         },
         // Syntax: `CLIENT REPLY <ON | OFF | SKIP>`.
         CommandSpecification(
-            "client|reply", arity: 3, .anyServerStateNoScript, .connection, since: "3.2.0", "Says whether the connection wants replies."
+            "client|reply", arity: 3, .noscriptLoadingStale, .connection, since: "3.2.0", "Says whether the connection wants replies."
         ) { arguments, client, _ in
             if arguments.isWord(2, "ON") {
                 client.replyMode = .on
@@ -80,7 +80,7 @@ enum ClientCommands {
             }
             let id = try arguments.number(at: 2)
             let withError = arguments.count == 4 && arguments.isWord(3, "ERROR")
-            return .replyFromAllLoops { reply in
+            return .asyncReply { reply in
                 gateway.gather { gateway in
                     gateway.handlersByClientID[UInt64(clamping: id)]?.waitingRequests.blockedCommand?.tryUnblock(withError: withError)
                         ?? false
@@ -97,22 +97,22 @@ enum ClientCommands {
         },
         // Syntax: `CLIENT SETINFO <LIB-NAME name | LIB-VER version>`.
         CommandSpecification(
-            "client|setinfo", arity: 4, .anyServerStateNoScript, .connection, since: "7.2.0",
+            "client|setinfo", arity: 4, .noscriptLoadingStale, .connection, since: "7.2.0",
             "Sets the name or version of the client's library."
         ) { arguments, client, _ in
             if arguments.isWord(2, "LIB-NAME") {
-                client.clientLibraryName = try validatedClientOrLibraryName(arguments, 3, "lib-name")
+                client.clientLibraryName = try validatedName(arguments, 3, "lib-name")
             } else if arguments.isWord(2, "LIB-VER") {
-                client.clientLibraryVersion = try validatedClientOrLibraryName(arguments, 3, "lib-ver")
+                client.clientLibraryVersion = try validatedName(arguments, 3, "lib-ver")
             } else {
                 throw RequestError("ERR Unrecognized option '\(arguments.text(2))'")
             }
             return .reply(.ok)
         },
         CommandSpecification(
-            "client|setname", arity: 3, .anyServerStateNoScript, .connection, since: "2.6.9", "Sets the name of the connection."
+            "client|setname", arity: 3, .noscriptLoadingStale, .connection, since: "2.6.9", "Sets the name of the connection."
         ) { arguments, client, _ in
-            client.name = try validatedClientOrLibraryName(arguments, 2)
+            client.name = try validatedName(arguments, 2)
             return .reply(.ok)
         },
     ]
@@ -124,7 +124,7 @@ enum ClientCommands {
 
     /// Validates and returns a client name, or a library's name or version. It must be short, and free of spaces and control characters,
     /// because `CLIENT LIST` prints it within a line.
-    static func validatedClientOrLibraryName(_ arguments: Arguments, _ index: Int, _ noun: String = "Client names") throws(RequestError)
+    static func validatedName(_ arguments: Arguments, _ index: Int, _ noun: String = "Client names") throws(RequestError)
         -> String
     {
         guard arguments[index].allSatisfy({ (UInt8(ascii: "!")...UInt8(ascii: "~")).contains($0) }) else {
@@ -150,7 +150,7 @@ enum ClientCommands {
     }
 
     private static func listMatchingClients(_ gateway: Gateway, where isWanted: @escaping ClientFilter) -> Action {
-        .replyFromAllLoops { reply in
+        .asyncReply { reply in
             gateway.gather { gateway in
                 gateway.handlersByClientID.values.compactMap(\.client).filter(isWanted).map {
                     (id: $0.id, text: $0.clientListLine(at: gateway.eventLoop.now))
@@ -207,7 +207,7 @@ enum ClientCommands {
     private static func killMatchingClients(
         _ client: ClientState, _ gateway: Gateway, where isWanted: @escaping ClientFilter, reply: @escaping (Int) -> Reply
     ) -> Action {
-        .replyFromAllLoops(closesConnection: isWanted(client)) { completion in
+        .asyncReply(closesConnection: isWanted(client)) { completion in
             gateway.gather { [own = client.id] gateway -> Int in
                 let found = gateway.connections.filter { $0.client.map(isWanted) ?? false }
                 for handler in found where handler.client?.id != own { handler.closeNow() }

@@ -9,8 +9,8 @@ import DecreeSharding
 enum ConnectionCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
-            "echo", arity: 2, .anyServerStateFast, .connection, since: "1.0.0", "Returns the given string.",
-            scriptRole: .reply({ arguments, _ in echo(arguments) }), makeTransactionStep: { arguments, _, _ in .reply(echo(arguments)) }
+            "echo", arity: 2, .loadingStaleFast, .connection, since: "1.0.0", "Returns the given string.",
+            scriptCallKind: .reply({ arguments, _ in echo(arguments) }), makeTransactionStep: { arguments, _, _ in .reply(echo(arguments)) }
         ) { arguments, _, _ in .reply(echo(arguments)) },
         CommandSpecification(
             "hello", arity: -1, .allowedBeforeAuthentication, .connection, since: "6.0.0",
@@ -19,7 +19,7 @@ enum ConnectionCommands {
         CommandSpecification(
             "ping", arity: -1, [.fast], .connection, tips: [.askAllShards, .allSucceed], since: "1.0.0",
             "Returns the node's liveliness response.", traits: .isAllowedToSubscribers,
-            scriptRole: .reply({ arguments, _ in pong(arguments) }),
+            scriptCallKind: .reply({ arguments, _ in pong(arguments) }),
             makeTransactionStep: { arguments, client, _ in arguments.count == 1 && !client.isSubscriber ? .reply(pong(arguments)) : nil }
         ) { arguments, client, _ in
             guard arguments.count <= 2 else { throw RequestError.wrongArity("ping") }
@@ -35,11 +35,11 @@ enum ConnectionCommands {
             traits: [.bypassesMultiQueue, .isAllowedToSubscribers]
         ) { _, _, _ in .replyAndClose(.ok) },
         CommandSpecification(
-            "readonly", arity: 1, .anyServerStateFast, .cluster, categories: [.connection], since: "3.0.0",
+            "readonly", arity: 1, .loadingStaleFast, .cluster, categories: [.connection], since: "3.0.0",
             "Lets this connection's queries be answered by the node's own datacenter, with bounded staleness."
         ) { _, client, gateway in setAllowsStaleLocalReads(ClusterEmulation(gateway, client)?.isClientAssignedToThisNode != true, client) },
         CommandSpecification(
-            "readwrite", arity: 1, .anyServerStateFast, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
+            "readwrite", arity: 1, .loadingStaleFast, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
         ) { _, client, _ in setAllowsStaleLocalReads(false, client) },
         CommandSpecification(
             "reset", arity: 1, .allowedBeforeAuthentication, .connection, since: "6.2.0", "Resets the connection.",
@@ -55,7 +55,7 @@ enum ConnectionCommands {
             return .reply(.simple("RESET"))
         },
         CommandSpecification(
-            "select", arity: 2, .anyServerStateFast, .connection, since: "1.0.0", "Changes the selected database.", scriptRole: .select
+            "select", arity: 2, .loadingStaleFast, .connection, since: "1.0.0", "Changes the selected database.", scriptCallKind: .select
         ) { arguments, client, _ in
             client.database = try Database(selectedBy: arguments)
             return .reply(.ok)
@@ -64,14 +64,15 @@ enum ConnectionCommands {
         // when it is acknowledged.
         CommandSpecification(
             "wait", arity: 3, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "3.0.0",
-            "Returns on how many other nodes each write is durable at least when it is answered.", scriptRole: .node
+            "Returns on how many other nodes each write is durable at least when it is answered.", scriptCallKind: .answeredByNode
         ) { arguments, _, gateway in
             try validateWaitArguments(arguments)
             return .replyAfterEarlierWrites(.integer(Int64(gateway.service.guaranteedFollowerAckCount)))
         },
         CommandSpecification(
             "waitaof", arity: 4, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "7.2.0",
-            "Returns 1 for the leader, and on how many other nodes each write is synced at least when it is answered.", scriptRole: .node
+            "Returns 1 for the leader, and on how many other nodes each write is synced at least when it is answered.",
+            scriptCallKind: .answeredByNode
         ) { arguments, _, gateway in
             try validateWaitArguments(arguments)
             guard arguments.integer(1) ?? 0 <= 1 else { throw RequestError("ERR value is out of range, value must between 0 and 1") }
@@ -121,7 +122,7 @@ enum ConnectionCommands {
                 hasAuthenticated = true
                 index += 3
             } else if arguments.isWord(index, "SETNAME"), index + 1 < arguments.count {
-                name = try ClientCommands.validatedClientOrLibraryName(arguments, index + 1)
+                name = try ClientCommands.validatedName(arguments, index + 1)
                 index += 2
             } else {
                 throw RequestError("ERR Syntax error in HELLO option '\(arguments.text(index))'")

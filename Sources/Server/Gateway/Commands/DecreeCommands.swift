@@ -129,12 +129,12 @@ enum DecreeCommands {
             "Moves a shard's keys there from the one that the cluster file names; asked of that one's leader, again until OK."
         ) { arguments, _, _ in .administration(.moveKeysIntoNewShard(shard: arguments.text(2))) },
         CommandSpecification(
-            "decree|status", arity: 2, .anyServerStateNoScript, .server, since: "7.2.0", "Returns the node's view of the cluster as JSON."
-        ) { _, _, gateway in .replyFromAllLoops { reply in gateway.service.statusJSON { reply(.text($0)) } } },
+            "decree|status", arity: 2, .noscriptLoadingStale, .server, since: "7.2.0", "Returns the node's view of the cluster as JSON."
+        ) { _, _, gateway in .asyncReply { reply in gateway.service.statusJSON { reply(.text($0)) } } },
         CommandSpecification(
             "decree|waits", arity: 2, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Lists the commands that wait at this node, oldest first: where, for what, and for how long."
-        ) { _, _, gateway in .replyFromAllLoops { WaitingCommandsReport.buildReplyFromAllEventLoops(gateway, completion: $0) } },
+        ) { _, _, gateway in .asyncReply { WaitingCommandsReport.buildReply(gateway, completion: $0) } },
         CommandSpecification(
             "decree|trust", arity: 4, .administrative, .server, since: "7.2.0",
             "Of a shard's tables that differ, takes this node's for right; asked where status shows them."

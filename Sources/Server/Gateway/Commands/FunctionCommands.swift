@@ -69,15 +69,15 @@ enum FunctionCommands {
             keys: ScriptCommands.keyPositions(isReadOnly: isReadOnly),
             .scripting,
             since: "7.0.0", complexity: "Depends on the function that is executed.", summary,
-            scriptRole: .callFunction(isReadOnly: isReadOnly)
+            scriptCallKind: .callFunction(isReadOnly: isReadOnly)
         ) { arguments, client, gateway in
             .procedure(
-                ProcedureRequest(arguments: CopiedArguments(arguments), keys: try storageKeysOfFunctionCall(arguments, client, gateway)))
+                ProcedureRequest(arguments: CopiedArguments(arguments), keys: try fcallKeys(arguments, client, gateway)))
         }
     }
 
     /// Returns the keys of an `FCALL` request as they are stored: each name combined with the client's database number.
-    static func storageKeysOfFunctionCall(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
+    static func fcallKeys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
         -> [[UInt8]]
     {
         let count = try Script.Call(function: arguments).keyCount

@@ -134,21 +134,21 @@ extension KeyPositions.Run {
             .text("begin_search"),
             .map([
                 .text("type"), .text(isAfterStreams ? "keyword" : "index"), .text("spec"),
-                .map(isAfterStreams ? beginSearchAtKeywordSpecification : beginSearchAtIndexSpecification),
+                .map(isAfterStreams ? beginSearchByKeyword : beginSearchByIndex),
             ]),
             .text("find_keys"),
             .map([
                 .text("type"), .text(isCounted ? "keynum" : "range"), .text("spec"),
-                .map(isCounted ? findKeysByKeyCountSpecification : findKeysByRangeSpecification),
+                .map(isCounted ? findKeysByKeyCount : findKeysByRange),
             ]
             ),
         ])
     }
 
-    private var beginSearchAtIndexSpecification: [Reply] { [.text("index"), .integer(Int64(first))] }
-    private var beginSearchAtKeywordSpecification: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
+    private var beginSearchByIndex: [Reply] { [.text("index"), .integer(Int64(first))] }
+    private var beginSearchByKeyword: [Reply] { [.text("keyword"), .text("STREAMS"), .text("startfrom"), .integer(1)] }
 
-    private var findKeysByRangeSpecification: [Reply] {
+    private var findKeysByRange: [Reply] {
         [
             .text("lastkey"), .integer(Int64(isAfterStreams ? -1 : last < 0 ? last : last - first)), .text("keystep"),
             .integer(Int64(step)),
@@ -156,7 +156,7 @@ extension KeyPositions.Run {
         ]
     }
 
-    private var findKeysByKeyCountSpecification: [Reply] {
+    private var findKeysByKeyCount: [Reply] {
         [.text("keynumidx"), .integer(0), .text("firstkey"), .integer(1), .text("keystep"), .integer(Int64(step))]
     }
 }

@@ -34,7 +34,7 @@ final class KeysCommandScan {
     func begin() { readPage(from: 0) }
 
     private func readPage(from cursor: UInt64) {
-        let count = KeysWithPrefix.pageCount(forPattern: pattern)
+        let count = KeysWithPrefix.pageSize(forPattern: pattern)
         let page = ServiceRequest.scan(cursor: cursor, count: count, pattern: pattern, isLocal: allowsStaleLocalReads, in: database)
         gateway.service.execute(page) { [self] in handlePage($0) }
     }

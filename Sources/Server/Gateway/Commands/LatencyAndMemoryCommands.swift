@@ -34,7 +34,7 @@ enum LatencyAndMemoryCommands {
             "Returns for each command how many calls took at most 1, 2, 4 … microseconds."
         ) { arguments, _, gateway in
             let names = Set<String>((2..<arguments.count).map { arguments.text($0).lowercased() })
-            return .replyFromAllLoops { reply in
+            return .asyncReply { reply in
                 gateway.gather {
                     $0.latencyRecorder.commandStatistics
                 } completion: { loops in
@@ -115,7 +115,7 @@ enum LatencyAndMemoryCommands {
         reply: @escaping @Sendable (MemoryUsage) -> Reply
     ) -> CommandSpecification {
         CommandSpecification("memory|\(name)", arity: 2, [], .server, tips: tips, since: "4.0.0", summary) { _, _, gateway in
-            .replyFromAllLoops { completion in
+            .asyncReply { completion in
                 gateway.info.countKeys(gateway) { counts in
                     gateway.service.info { sections in
                         func number(_ name: String) -> Int {

@@ -37,7 +37,7 @@ enum PubSubCommands {
 
     private static func subscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.commandNames.subscribed, arity: -2, [.pubsub] + .anyServerStateNoScript,
+            kind.commandNames.subscribed, arity: -2, [.pubsub] + .noscriptLoadingStale,
             keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary,
             traits: [.isAllowedToSubscribers, kind == .pattern ? .argumentsAreChannelPatterns : .argumentsAreChannels],
@@ -54,7 +54,7 @@ enum PubSubCommands {
 
     private static func unsubscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .anyServerStateNoScript,
+            kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .noscriptLoadingStale,
             keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary, traits: .isAllowedToSubscribers
         ) { arguments, _, gateway in
@@ -72,9 +72,9 @@ enum PubSubCommands {
             return try Publication(request: arguments, isSharded: isSharded)
         }
         return CommandSpecification(
-            name, arity: 3, [.pubsub] + .anyServerStateFast, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since,
+            name, arity: 3, [.pubsub] + .loadingStaleFast, keys: isSharded ? .one(.notKey) : .none, .pubsub, since: since,
             complexity: complexity,
-            summary, traits: .firstArgumentIsChannel, scriptRole: .publish(isSharded: isSharded),
+            summary, traits: .firstArgumentIsChannel, scriptCallKind: .publish(isSharded: isSharded),
             makeTransactionStep: { arguments, _, gateway in (try? publication(arguments, gateway)).map { .publication($0) } },
             handler: { arguments, _, gateway in .publish(try publication(arguments, gateway)) })
     }
@@ -82,7 +82,7 @@ enum PubSubCommands {
     private static func pubSubSubcommand(_ name: String, arity: Int = -2, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
             name, arity: arity, pubSubSubcommandFlags, .pubsub, since: since, complexity: arity < 0 ? "O(N)" : "O(1)", summary,
-            scriptRole: .node
+            scriptCallKind: .answeredByNode
         ) {
             arguments, client, gateway in
             // In cluster mode, report 0 subscribers on a connection that uses this node as a replica. Socket.IO adds up the counts of all

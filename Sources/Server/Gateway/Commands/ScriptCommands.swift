@@ -46,7 +46,7 @@ enum ScriptCommands {
             let source = arguments.copy(2)
             let hash = SHA1.hexadecimal(source)
             // Hold the client's next request until the script is compiled and cached, since it may be an `EVALSHA` of this script.
-            return .replyFromAllLoops { reply in
+            return .asyncReply { reply in
                 engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { error in
                     if error == nil { gateway.scripts.add(source) }
                     reply(error.map { .written($0) } ?? .bulk(hash))
@@ -67,8 +67,8 @@ enum ScriptCommands {
         return CommandSpecification(
             name, arity: -3, scriptCallFlags(isReadOnly: isReadOnly), keys: keyPositions(isReadOnly: isReadOnly), .scripting,
             since: isReadOnly ? "7.0.0" : "2.6.0", complexity: "Depends on the script that is executed.", summary,
-            scriptRole: .evaluate(reference)
-        ) { arguments, client, gateway in .procedure(try makeScriptExecutionRequest(arguments, reference, client, gateway)) }
+            scriptCallKind: .evaluate(reference)
+        ) { arguments, client, gateway in .procedure(try makeScriptRequest(arguments, reference, client, gateway)) }
     }
 
     /// Handles `SCRIPT LOAD` inside `MULTI`. The script enters the nodes' script caches only after the commit, so the transaction keeps a
@@ -101,7 +101,7 @@ enum ScriptCommands {
 
     /// Builds the request that asks the shard's leader to run a script. The call is rewritten as `EVALSHA` with the script's hash, and each
     /// key is combined with the client's database number, as it is in storage.
-    static func makeScriptExecutionRequest(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
+    static func makeScriptRequest(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
         throws(RequestError) -> ProcedureRequest
     {
         let call = try Script.Call(arguments, reference)

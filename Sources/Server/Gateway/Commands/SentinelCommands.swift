@@ -21,7 +21,7 @@ enum SentinelCommands {
     private static let peersUnknownError: Reply = .error("TRYAGAIN this node does not know its peers yet")
     /// The `s-down-time` field for a node that is down. Some libraries check for this field and ignore the `s_down` flag. Its value is a
     /// placeholder, since nodes do not track that time.
-    private static let subjectivelyDownTimeFields: Fields = [("s-down-time", "1")]
+    private static let sdownTimeFields: Fields = [("s-down-time", "1")]
 
     private static let subcommands: [CommandSpecification] = [
         topologySubcommand("ckquorum", about: .nothing, "Says whether this node serves.") { topology, _ in
@@ -71,7 +71,7 @@ enum SentinelCommands {
         reply: @escaping @Sendable (ClientTopology, ListenerKind) -> Reply
     ) -> CommandSpecification {
         CommandSpecification(
-            "sentinel|\(name)", arity: takesName ? 3 : 2, .anyServerStateNoScript, .server, categories: [.connection], since: "2.8.4",
+            "sentinel|\(name)", arity: takesName ? 3 : 2, .noscriptLoadingStale, .server, categories: [.connection], since: "2.8.4",
             summary
         ) {
             arguments, client, gateway in
@@ -82,7 +82,7 @@ enum SentinelCommands {
             }
             guard let view = gateway.options.sentinel else { return .reply(peersUnknownError) }
             guard !takesName || arguments.text(2) == view.clusterName else { return .reply(otherwise) }
-            return .replyFromAllLoops { completion in
+            return .asyncReply { completion in
                 waitForSentinelsToAgree(on: subject, client, gateway) {
                     completion(
                         gateway.sentinelEmulation.currentTopology(for: client).map { reply($0, client.listenerKind) } ?? peersUnknownError)
@@ -126,7 +126,7 @@ enum SentinelCommands {
                 ]
                 return nodeDescriptionReply(
                     member, named: member.clientAddress.description, at: member.clientAddress,
-                    fields + (member.canServeClients ? [] : subjectivelyDownTimeFields))
+                    fields + (member.canServeClients ? [] : sdownTimeFields))
             })
     }
 
@@ -140,7 +140,7 @@ enum SentinelCommands {
             others.map {
                 nodeDescriptionReply(
                     $0, named: $0.id, at: $0.sentinelAddress,
-                    $0.isAlive ? [("flags", "sentinel")] : [("flags", "s_down,sentinel")] + subjectivelyDownTimeFields)
+                    $0.isAlive ? [("flags", "sentinel")] : [("flags", "s_down,sentinel")] + sdownTimeFields)
             })
     }
 

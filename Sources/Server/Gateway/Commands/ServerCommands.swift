@@ -9,7 +9,7 @@ enum ServerCommands {
         CommandSpecification(
             "info", arity: -1, [.loading, .stale], .server, categories: [.dangerous],
             tips: [.anyOutput, .askAllShards, .answerSpecially], since: "1.0.0", "Returns information and statistics about the node.",
-            scriptRole: .node
+            scriptCallKind: .answeredByNode
         ) { arguments, client, gateway in
             let sections = Set((1..<arguments.count).map { arguments.text($0).lowercased() })
             return ClientRoleReporter(gateway, client).handleInfoCommand(sections)
@@ -17,7 +17,7 @@ enum ServerCommands {
         noOpSaveCommand("bgrewriteaof", arity: 1),
         noOpSaveCommand("bgsave", arity: -1),
         CommandSpecification(
-            "lastsave", arity: 1, .anyServerStateFast, .server, categories: [.admin, .dangerous], tips: [.anyOutput], since: "1.0.0",
+            "lastsave", arity: 1, .loadingStaleFast, .server, categories: [.admin, .dangerous], tips: [.anyOutput], since: "1.0.0",
             "Returns the time: everything up to now is durable."
         ) { _, _, gateway in .replyAfterEarlierWrites(.integer(Int64(gateway.wallClockMicroseconds() / 1_000_000))) },
         CommandSpecification(
@@ -36,7 +36,7 @@ enum ServerCommands {
             return .reply(.ok)
         },
         CommandSpecification(
-            "role", arity: 1, .anyServerStateNoScript + [.fast], .server, categories: [.admin, .dangerous], since: "2.8.12",
+            "role", arity: 1, .noscriptLoadingStale + [.fast], .server, categories: [.admin, .dangerous], since: "2.8.12",
             "Returns the role that this node has for the client. Every node takes writes."
         ) { _, client, gateway in ClientRoleReporter(gateway, client).handleRoleCommand() },
         noOpSaveCommand("save", arity: 1, [.noMulti]),
@@ -45,8 +45,8 @@ enum ServerCommands {
             "Is refused: a node ends when its process gets SIGTERM."
         ) { _, _, _ in throw RequestError("ERR clients can't stop a node: send SIGTERM to its process") },
         CommandSpecification(
-            "time", arity: 1, .anyServerStateFast, .server, tips: [.anyOutput], since: "2.6.0", "Returns the node's wall clock.",
-            scriptRole: .reply({ _, parser in timeReply(parser.wallClockMicroseconds()) })
+            "time", arity: 1, .loadingStaleFast, .server, tips: [.anyOutput], since: "2.6.0", "Returns the node's wall clock.",
+            scriptCallKind: .reply({ _, parser in timeReply(parser.wallClockMicroseconds()) })
         ) { _, _, gateway in .reply(timeReply(gateway.wallClockMicroseconds())) },
         CommandSpecification(
             container: "slowlog", .server, since: "2.2.12", "A container for commands about slow commands.", slowLogSubcommands),

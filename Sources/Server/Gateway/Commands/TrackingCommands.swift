@@ -4,13 +4,13 @@ import DecreeRESP
 /// The subcommands of `CLIENT` for client-side caching.
 enum TrackingCommands {
     static let trackingCommand = CommandSpecification(
-        "client|tracking", arity: -3, .anyServerStateNoScript, .connection, since: "6.0.0",
+        "client|tracking", arity: -3, .noscriptLoadingStale, .connection, since: "6.0.0",
         "Tells the client when a key changes that it has read.",
         handler: handleTracking)
 
     /// `CLIENT CACHING <YES | NO>` turns tracking on or off for the keys of the client's next command.
     static let cachingCommand = CommandSpecification(
-        "client|caching", arity: 3, .anyServerStateNoScript, .connection, since: "6.0.0",
+        "client|caching", arity: 3, .noscriptLoadingStale, .connection, since: "6.0.0",
         "Says whether the client keeps what the next command reads."
     ) { arguments, client, _ in
         guard var mode = client.tracking, mode.kind == .optIn || mode.kind == .optOut else {
@@ -24,18 +24,18 @@ enum TrackingCommands {
             throw RequestError("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(needed) mode.")
         }
         mode.cachingChoice = isCached
-        mode.isCachingChoiceUsedUp = false
+        mode.isCachingChoiceConsumed = false
         client.tracking = mode
         return .reply(.ok)
     }
 
     static let getRedirectCommand = CommandSpecification(
-        "client|getredir", arity: 2, .anyServerStateNoScript, .connection, since: "6.0.0",
+        "client|getredir", arity: 2, .noscriptLoadingStale, .connection, since: "6.0.0",
         "Returns which client is told of changed keys instead of this one."
     ) { _, client, _ in .reply(redirectIDReply(of: client)) }
 
     static let trackingInfoCommand = CommandSpecification(
-        "client|trackinginfo", arity: 2, .anyServerStateNoScript, .connection, since: "6.2.0",
+        "client|trackinginfo", arity: 2, .noscriptLoadingStale, .connection, since: "6.2.0",
         "Returns what the connection has said about tracking."
     ) { _, client, gateway in
         var flags: [String] = []

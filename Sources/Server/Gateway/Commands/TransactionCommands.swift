@@ -3,7 +3,7 @@ import DecreeRESP
 
 /// The commands `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. `TransactionBuilder` queues the commands between `MULTI` and `EXEC`.
 enum TransactionCommands {
-    private static let commonCommandFlags: [CommandDescription.Flag] = .anyServerStateNoScript + [.fast, .allowBusy]
+    private static let commonCommandFlags: [CommandDescription.Flag] = .noscriptLoadingStale + [.fast, .allowBusy]
 
     static let all: [CommandSpecification] = [
         CommandSpecification(

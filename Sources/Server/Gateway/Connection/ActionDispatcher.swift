@@ -38,8 +38,8 @@ struct ActionDispatcher {
         case .replyAndClose(let reply):
             replies.append(reply, client.protocolVersion)
             return .closeAfterReplies
-        case .gatheredReply(let gathered, let isLast):
-            answerWhenGathered(gathered)
+        case .deferredReply(let gathered, let isLast):
+            deferReplyUntilGathered(gathered)
             if isLast { return .closeAfterReplies }
         case .closeWithoutReply: return .closeAfterReplies
         case .query(let request, let form, let words): return startQuery(request, form, procedureFallback: words)
@@ -103,7 +103,7 @@ struct ActionDispatcher {
         }
         return beginCommand(pipelineOrdering(ofRead: request), as: .read, form) { sequence in
             if client.tracking != nil {
-                replies.owedReplies.attachTrackingState(CommandTrackingState(reading: request.keys, client, gateway), of: sequence)
+                replies.pendingReplies.attachTrackingState(CommandTrackingState(reading: request.keys, client, gateway), of: sequence)
             }
             let fallback = words.map { PendingScript(makeProcedure(ProcedureRequest(arguments: $0, keys: request.keys)), sequence) }
             sender.execute(request, sequence) { [handler] reply in
@@ -118,7 +118,7 @@ struct ActionDispatcher {
         beginCommand(mutation.isClusterWide ? .barrier : pipelineOrdering(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form)
         { sequence in
             if client.tracking != nil {
-                replies.owedReplies.attachTrackingState(CommandTrackingState(writing: mutation, client, gateway), of: sequence)
+                replies.pendingReplies.attachTrackingState(CommandTrackingState(writing: mutation, client, gateway), of: sequence)
             }
             let ownKey = client.tracking?.ignoresOwnWrites == true ? gateway.recordNoLoopWrite(mutation, client) : nil
             sender.execute(.command(.mutation(mutation)), sequence) { [handler] reply in
@@ -138,7 +138,7 @@ struct ActionDispatcher {
             switch result {
             case .success(let reply): handler.commandCompleted(sequence, reply, isQuery: false)
             // At shutdown, close without a reply, as Redis does. Job-queue workers reconnect after a close, but many exit on an error.
-            case .failure(let error) where error.text == BlockedCommand.nodeStops.text:
+            case .failure(let error) where error.text == BlockedCommand.nodeStoppingError.text:
                 handler.commandCompleted(sequence, withGatewayReply: .written([]))
             case .failure(let error): handler.commandCompleted(sequence, withGatewayReply: .error(error.text))
             }
@@ -165,7 +165,7 @@ struct ActionDispatcher {
         return .started
     }
 
-    private func answerWhenGathered(_ gathered: GatheredReply) {
+    private func deferReplyUntilGathered(_ gathered: DeferredReply) {
         let sequence = replies.reserveReplySlot(client.protocolVersion)
         replies.holdRequests(until: sequence)
         // This bypasses the memory limit on replies, since `INFO` has to work when memory is short.
@@ -178,7 +178,7 @@ struct ActionDispatcher {
     func run(_ script: PendingScript) {
         if let mode = client.tracking {
             script.procedure.tracker = mode.noLoopScriptToken
-            replies.owedReplies.attachTrackingState(
+            replies.pendingReplies.attachTrackingState(
                 CommandTrackingState(running: script.procedure, client, gateway), of: script.replySequence)
         }
         sender.run(script)
@@ -245,15 +245,15 @@ struct ActionDispatcher {
     )
         -> Int?
     {
-        guard handler.pipelineOrder.tryBeginCommand(order, sequence: replies.owedReplies.nextSequence) else { return nil }
+        guard handler.pipelineOrder.tryBeginCommand(order, sequence: replies.pendingReplies.nextSequence) else { return nil }
         let work: Int =
             isWork ? handler.reader.currentRequest.admissionWorkUnits + (kind == .script ? AdmissionControl.extraWorkUnitsPerScript : 0) : 0
         let command = CommandInFlight(
-            startedAt: handler.reader.currentRequest.startedAt, kind: kind, commandTableIndex: client.lastCommand?.statisticsIndex ?? 0,
+            startedAt: handler.reader.currentRequest.startedAt, kind: kind, statisticsIndex: client.lastCommand?.statisticsIndex ?? 0,
             shardIndex: nil,
             admissionWorkUnits: work,
             requestCopyForSlowLog: handler.reader.currentRequest.takeArgumentsForSlowLog())
-        if kind == .read { handler.pipelineOrder.markReadCommandSeen(commandOrdinal: command.commandTableIndex) }
+        if kind == .read { handler.pipelineOrder.markReadCommandSeen(commandOrdinal: command.statisticsIndex) }
         return replies.reserveReplySlot(for: command, form, client.protocolVersion)
     }
 

@@ -68,11 +68,11 @@ package struct ClientFlowControl {
 
     /// Returns why the connection can't start its next request, or nil if the limits that are checked here allow it. The caller checks
     /// further limits, such as the memory for replies.
-    package func reasonToPause(awaitsEarlierCommands awaitsOtherKind: Bool, owedReplies: Int) -> PauseReason? {
+    package func reasonToPause(awaitsEarlierCommands awaitsOtherKind: Bool, pendingReplies: Int) -> PauseReason? {
         if requestsSinceSocketRead - requestCountAtBatchStart >= unansweredCommandsMax { return .yieldingToOtherClients }
         if hasStoppedTakingRequests { return .acceptsNoMoreRequests }
         if awaitsOtherKind { return .awaitingEarlierCommands }
-        return owedReplies >= unansweredCommandsMax ? .tooManyUnansweredCommands : nil
+        return pendingReplies >= unansweredCommandsMax ? .tooManyUnansweredCommands : nil
     }
 
     /// Records why the connection does not start its next request. `.awaitingInput` means that nothing holds it back.

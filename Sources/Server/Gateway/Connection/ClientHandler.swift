@@ -76,7 +76,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// (as in `BLPOP`), or an operator's tool, since the backup tool sends nothing while it verifies what it has read.
     var idleSince: NIODeadline? {
         guard let client, !client.isSubscriber, !isRelaying, !flowControl.hasStoppedTakingRequests else { return nil }
-        guard replies.owedReplies.isEmpty, replies.output.isEmpty, flowControl.pauseReason == .awaitingInput else { return nil }
+        guard replies.pendingReplies.isEmpty, replies.output.isEmpty, flowControl.pauseReason == .awaitingInput else { return nil }
         guard waitingRequests.actionWaitingToStart == nil, waitingRequests.blockedCommand == nil else { return nil }
         guard client.lastCommand?.name.hasPrefix("decree|") != true else { return nil }
         return max(client.connectedAt, reader.currentRequest.startedAt, lastOutputAt)
@@ -141,7 +141,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         gateway.loop.runPostedWork()
         var bytes = unwrapInboundIn(data)
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
-        guard !flowControl.hasStoppedTakingRequests else { return noteIgnoredInput() }
+        guard !flowControl.hasStoppedTakingRequests else { return recordIgnoredInput() }
         if let relay { return relay.send(bytes) }
         processingState.isReadingFromSocket = true
         stalledClientTimer.hasClientSentInput = true
@@ -216,9 +216,9 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     /// Closes the connection gracefully for the node's shutdown, and aborts a blocked command such as `BLPOP`.
-    func closeForStop() {
+    func closeForShutdown() {
         closeGracefully()
-        waitingRequests.blockedCommand?.abortWait(BlockedCommand.nodeStops)
+        waitingRequests.blockedCommand?.abortWait(BlockedCommand.nodeStoppingError)
     }
 
     func endThrottling() {
@@ -253,7 +253,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         var isWaiting = waitingRequests.actionWaitingToStart != nil
         requests: repeat {
             let limit: ClientFlowControl.PauseReason? = flowControl.reasonToPause(
-                awaitsEarlierCommands: isWaiting && pipelineOrder.inFlightCommandCount > 0, owedReplies: replies.owedReplies.count)
+                awaitsEarlierCommands: isWaiting && pipelineOrder.inFlightCommandCount > 0, pendingReplies: replies.pendingReplies.count)
             flowControl.setPauseReason(limit ?? overloadPauseReason ?? replyMemoryPauseReason ?? .awaitingInput)
             guard flowControl.pauseReason == .awaitingInput else { break }
             let waited: RequestReader.NextRequest? =
@@ -407,7 +407,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         // it will be refused anyway, and encoding would copy items that so far share their memory.
         if answer.hasItems(atLeast: gateway.limits.replyItemsMinForOffload), answer.byteCount <= gateway.limits.totalUnsentReplyBytesMax,
             let work = WorkerOffload(gateway),
-            let slot = replies.owedReplies.unansweredSlot(sequence)
+            let slot = replies.pendingReplies.unansweredSlot(sequence)
         {
             return work.encode(answer, for: slot) { [self] in commandCompleted(sequence, .encoded($0), isQuery: isQuery) }
         }
@@ -511,13 +511,13 @@ package final class ClientHandler: ChannelDuplexHandler {
         // A connection that is relayed to another node (`DECREE RELAY`) stays open after the client's half-close, since that node still
         // owes replies.
         guard relay == nil || flowControl.hasStoppedTakingRequests else { return }
-        guard flowControl.beginClosingIfDone(hasReplies: !replies.owedReplies.isEmpty || !replies.output.isEmpty) else { return }
+        guard flowControl.beginClosingIfDone(hasReplies: !replies.pendingReplies.isEmpty || !replies.output.isEmpty) else { return }
         startStalledClientTimer(context)
         // Close only after all is sent, since closing drops the bytes that the socket has not accepted yet.
-        replies.output.afterAllSent(context) { [self] in closeOnceDelivered() }
+        replies.output.afterAllSent(context) { [self] in beginLingeringClose() }
     }
 
-    private func closeOnceDelivered() {
+    private func beginLingeringClose() {
         // Skip the lingering close if the client has half-closed, so that it can't cause a TCP reset, or if it was never admitted.
         guard let context, client != nil, !flowControl.isInputClosed else { return closeNow() }
         let lastInputAt = max(reader.currentRequest.startedAt, lastIgnoredInputAt)
@@ -525,7 +525,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if let lingeringClose { lingeringClose.begin() } else { closeNow() }
     }
 
-    private func noteIgnoredInput() {
+    private func recordIgnoredInput() {
         lastIgnoredInputAt = gateway.eventLoop.now
         lingeringClose?.lastInputAt = lastIgnoredInputAt
     }

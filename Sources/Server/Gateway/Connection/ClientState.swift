@@ -81,7 +81,7 @@ final class ClientState {
 
     /// The last `XREADGROUP` that was run once without blocking to register its consumer with the group, and the time of that run. A
     /// repetition of the command within a second skips the registration.
-    var lastStreamConsumerRegistration: (command: Command, at: NIODeadline)?
+    var lastConsumerRegistration: (command: Command, at: NIODeadline)?
 
     var isSubscriber: Bool { !subscriptions.isEmpty && subscriptions.values.contains { !$0.isEmpty } }
 

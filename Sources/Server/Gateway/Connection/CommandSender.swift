@@ -39,7 +39,7 @@ struct CommandSender {
         handler.commandRouted(sequence, to: service.execute(request, connection: connection, completion: completion))
     }
 
-    func sendHeldReadsAndScripts() { while let step = handler.pipelineOrder.takeReadOrScriptInstruction() { perform(step) } }
+    func sendHeldReadsAndScripts() { while let step = handler.pipelineOrder.takeInstructionBeforeWrite() { perform(step) } }
 
     /// Sends the held-back commands that no longer have to wait for earlier ones. Scripts and cross-shard commands are sent even if the
     /// connection has closed, since a client may disconnect right after sending its writes and still expect them to run.
@@ -50,7 +50,7 @@ struct CommandSender {
         }
         while let step = handler.pipelineOrder.takeNextScriptInstruction() { perform(step) }
         while handler.isOpen,
-            let step = handler.pipelineOrder.takeReadyInstruction(oldestOwedReply: handler.replies.owedReplies.oldestSequence)
+            let step = handler.pipelineOrder.takeReadyInstruction(oldestPendingReply: handler.replies.pendingReplies.oldestSequence)
         { perform(step) }
     }
 
@@ -137,7 +137,7 @@ struct CommandSender {
     private func tryAsReadOnly(_ script: PendingScript) {
         var procedure = script.procedure
         procedure.position = .amongProcedures
-        if !script.hasNeverRunBefore { procedure.dropTexts() }
+        if !script.hasNeverRunBefore { procedure.dropScriptTexts() }
         let shard = service.execute(.command(.query(.script(ScriptRead(procedure)))), connection: connection) { reply in
             switch reply {
             // Do not retry through the log if the shard is unavailable: that attempt would only wait for the same timeout again.
@@ -184,13 +184,13 @@ struct CommandSender {
         }
         gateway.sendScriptCommandsToMonitors(from: answer)
         if let reads = answer.reads {
-            handler.replies.owedReplies.unansweredSlot(script.replySequence)?.trackingState?.keysReadByScript = reads.keys
+            handler.replies.pendingReplies.unansweredSlot(script.replySequence)?.trackingState?.keysReadByScript = reads.keys
         }
         let wasHolding = handler.replies.holdPushesAndGetWasHolding()
         defer { if !wasHolding { handler.replies.releasePushes() } }
         handler.pipelineOrder.readReplySizeEstimate.recordReplySize(answer.reply.count)
         let steps = script.transactionSteps(of: answer)
-        if steps == nil || answer.origins.isEmpty {
+        if steps == nil || answer.publishingRequestIndexes.isEmpty {
             for publication in answer.publications { _ = gateway.publishAndCountReceivers(publication) }
         }
         guard let steps else { return handler.commandCompleted(script.replySequence, .fromGateway(.written(answer.reply)), isQuery: false) }

@@ -15,7 +15,7 @@ final class ConnectionScheduler {
     /// resume.
     private var pausedConnections: [UInt64: (position: Int, handler: ClientHandler)] = [:]
     private var lastPausePosition: Int = 0
-    private var waitingForMemory: [UInt64: ClientHandler] = [:]
+    private var connectionsAwaitingMemory: [UInt64: ClientHandler] = [:]
 
     init(eventLoop: any EventLoop, latencyRecorder: CommandLatencyRecorder, throttleDuration: TimeAmount) {
         self.eventLoop = eventLoop
@@ -77,12 +77,12 @@ final class ConnectionScheduler {
         for entry in resumed { entry.handler.scheduleProcessing() }
     }
 
-    func waitForMemory(_ handler: ClientHandler) { if let client = handler.client { waitingForMemory[client.id] = handler } }
+    func waitForMemory(_ handler: ClientHandler) { if let client = handler.client { connectionsAwaitingMemory[client.id] = handler } }
 
-    func memoryFreed() { for handler in exchange(&waitingForMemory, with: [:]).values { handler.scheduleProcessing() } }
+    func memoryFreed() { for handler in exchange(&connectionsAwaitingMemory, with: [:]).values { handler.scheduleProcessing() } }
 
     func removeClient(_ client: UInt64) {
-        waitingForMemory[client] = nil
+        connectionsAwaitingMemory[client] = nil
         pausedConnections[client] = nil
     }
 }

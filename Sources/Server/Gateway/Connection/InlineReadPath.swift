@@ -88,7 +88,7 @@ final class InlineReadPath {
     /// Whether the client's next read may take the inline fast path. No earlier command may be unanswered, since the read would overtake
     /// it. The other conditions rule out features that only the normal path implements, such as `CLIENT TRACKING`.
     private func canAnswerInline(for client: ClientState) -> Bool {
-        replies.owedReplies.isEmpty && client.replyMode == .on && client.tracking == nil && !client.readsFromLocalReplica
+        replies.pendingReplies.isEmpty && client.replyMode == .on && client.tracking == nil && !client.readsFromLocalReplica
             && !gateway.mayPauseOrRefuseCommands
     }
 

@@ -44,13 +44,13 @@ final class NodeRelay: ChannelDuplexHandler {
             return fail("ERR this node has no sockets")
         }
         bootstrap.connectTimeout(connectTimeout).connect(host: address.host, port: address.port).assumeIsolated().whenComplete { result in
-            do { try NodeRelay(client, result.get()).beginRelayingAndReplyOK(sequence) } catch {
+            do { try NodeRelay(client, result.get()).beginRelaying(sequence) } catch {
                 fail("UNAVAILABLE \(address): \(failureReason(error))")
             }
         }
     }
 
-    private func beginRelayingAndReplyOK(_ sequence: Int) throws {
+    private func beginRelaying(_ sequence: Int) throws {
         try otherNodeChannel.pipeline.syncOperations.addHandler(self)
         otherNodeChannel.closeFuture.assumeIsolated().whenComplete { [client] _ in
             client.gateway.shared.relayedConnectionCount.subtract(1, ordering: .relaxed)

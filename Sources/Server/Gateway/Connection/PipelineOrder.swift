@@ -59,7 +59,7 @@ package struct PipelineOrder {
     private var inFlightProcedureCount: Int = 0
     /// How many unanswered scripts have to go through the log, because they may write. While there is one, read-only scripts go through the
     /// log too, to stay in order with it.
-    private var logBoundProcedureCount = 0
+    private var loggedProcedureCount = 0
     private var inFlightLoggedReadCount: Int = 0
     /// The sequence number of the last command that has begun, which is its position in the connection's order of replies.
     private var lastCommandSequence: Int = 0
@@ -72,7 +72,7 @@ package struct PipelineOrder {
     private var loggedReadCredits: Int = 1
     /// A bitmap of the read commands (`GET`, `LRANGE`, …) that the connection has used since its last large reply. A command's bit is
     /// `statisticsIndex % 64`.
-    private var seenReadCommandOrdinalBits: UInt64 = 0
+    private var seenReadCommandsBitmap: UInt64 = 0
 
     private var heldReads: [HeldRead] = []
     private var heldScripts: Deque<PendingScript> = []
@@ -92,7 +92,7 @@ package struct PipelineOrder {
     var isAtProcedureLimit: Bool { inFlightProcedureCount >= Self.proceduresInFlightMax }
 
     /// Whether the connection has writes in flight, or has only unsent scripts, which can still be sent in order with writes.
-    private var canWriteJoinCommandsInFlight: Bool {
+    private var canPipelineWrite: Bool {
         inFlightCommandCount > 0
             && (orderingOfCommandsInFlight == .mutation
                 || orderingOfCommandsInFlight == .procedure && inFlightCommandCount == heldScripts.count)
@@ -101,7 +101,7 @@ package struct PipelineOrder {
     /// Whether one more read or script may be sent through the log between the writes in flight. If not, it waits for their replies, which
     /// slows down a client with large replies.
     var mayInterleaveReadsWithWrites: Bool {
-        canWriteJoinCommandsInFlight
+        canPipelineWrite
             && (heldReads.count + inFlightLoggedReadCount + inFlightProcedureCount) * readReplySizeEstimate.nextReplyBytes
                 < Self.loggedReplyBytesMax
     }
@@ -119,13 +119,13 @@ package struct PipelineOrder {
 
     func hasLoggedReadCredit(commandOrdinal ordinal: Int) -> Bool {
         loggedReadCredits > 0
-            && (loggedReadCredits <= Self.creditsMaxForUnseenCommand || seenReadCommandOrdinalBits & (1 &<< UInt64(ordinal)) != 0)
+            && (loggedReadCredits <= Self.creditsMaxForUnseenCommand || seenReadCommandsBitmap & (1 &<< UInt64(ordinal)) != 0)
     }
 
     /// Whether a command of this ordering class can start now, without waiting for the commands in flight.
     func canStartWithoutWaiting(_ next: OrderingClass) -> Bool {
         inFlightCommandCount == 0 || next == orderingOfCommandsInFlight && next != .barrier
-            || next == .mutation && canWriteJoinCommandsInFlight
+            || next == .mutation && canPipelineWrite
     }
 
     // MARK: Recording commands as they begin, are held back and end
@@ -147,13 +147,13 @@ package struct PipelineOrder {
 
     mutating func scriptBegan(_ script: PendingScript) {
         inFlightProcedureCount += 1
-        if script.state == .needsLogEntry { logBoundProcedureCount += 1 }
+        if script.state == .needsLogEntry { loggedProcedureCount += 1 }
     }
 
     mutating func scriptEnded(_ script: PendingScript) {
         inFlightProcedureCount -= 1
-        if script.state == .needsLogEntry { logBoundProcedureCount -= 1 }
-        invariant(0 <= logBoundProcedureCount && logBoundProcedureCount <= inFlightProcedureCount, "a script ends once")
+        if script.state == .needsLogEntry { loggedProcedureCount -= 1 }
+        invariant(0 <= loggedProcedureCount && loggedProcedureCount <= inFlightProcedureCount, "a script ends once")
     }
 
     /// Records the result of a script that was sent as a read, bypassing the log. `reply` is nil if that attempt has failed, for example
@@ -168,12 +168,12 @@ package struct PipelineOrder {
     private mutating func requeueReadOnlyScriptsForLog() {
         while let script = scriptsSentAsReads.popLast() {
             script.state = .needsLogEntry
-            logBoundProcedureCount += 1
+            loggedProcedureCount += 1
             heldScripts.prepend(script)
         }
     }
 
-    mutating func markReadCommandSeen(commandOrdinal ordinal: Int) { seenReadCommandOrdinalBits |= 1 &<< UInt64(ordinal) }
+    mutating func markReadCommandSeen(commandOrdinal ordinal: Int) { seenReadCommandsBitmap |= 1 &<< UInt64(ordinal) }
 
     mutating func spendLoggedReadCredit() { loggedReadCredits = max(loggedReadCredits - 1, 0) }
     mutating func loggedReadsCompleted(count: Int) {
@@ -186,7 +186,7 @@ package struct PipelineOrder {
     mutating func recordReadReplySize(byteCount: Int) {
         readReplySizeEstimate.recordReplySize(byteCount)
         loggedReadCredits = byteCount > 64 << 10 ? 0 : min(loggedReadCredits + 4, 256)
-        if loggedReadCredits == 0 { seenReadCommandOrdinalBits = 0 }
+        if loggedReadCredits == 0 { seenReadCommandsBitmap = 0 }
     }
 
     mutating func holdBack(_ query: Query) {
@@ -226,7 +226,7 @@ package struct PipelineOrder {
         if case .answeredAsReadOnly(let reply)? = scriptsSentAsReads.first?.state {
             return .deliverScriptReply(scriptsSentAsReads.removeFirst(), reply)
         }
-        if orderingOfCommandsInFlight == .mutation || logBoundProcedureCount > 0 {
+        if orderingOfCommandsInFlight == .mutation || loggedProcedureCount > 0 {
             requeueReadOnlyScriptsForLog()
             let position: Procedure.Position = orderingOfCommandsInFlight == .mutation ? .amongCommands : .amongProcedures
             return heldScripts.popFirst().map { .sendScriptThroughLog($0, at: position) }
@@ -242,7 +242,7 @@ package struct PipelineOrder {
 
     /// Returns the next instruction for the held-back scripts and reads that precede a new write, or nil if none is left. They all have to
     /// be sent before that write.
-    mutating func takeReadOrScriptInstruction() -> SenderInstruction? {
+    mutating func takeInstructionBeforeWrite() -> SenderInstruction? {
         if let step = takeNextScriptInstruction() { return step }
         guard !heldReads.isEmpty else { return nil }
         inFlightLoggedReadCount += heldReads.count
@@ -250,8 +250,8 @@ package struct PipelineOrder {
     }
 
     /// Returns the next instruction for the held-back commands, or nil if they still have to wait. It is called once the connection has
-    /// started all requests that it can. `oldestOwedReply` is the sequence number of the oldest reply that the client has not been sent.
-    mutating func takeReadyInstruction(oldestOwedReply firstOwed: Int) -> SenderInstruction? {
+    /// started all requests that it can. `oldestPendingReply` is the sequence number of the oldest reply that the client has not been sent.
+    mutating func takeReadyInstruction(oldestPendingReply firstOwed: Int) -> SenderInstruction? {
         if scriptToRetryAcrossShards?.replySequence == firstOwed {
             return scriptToRetryAcrossShards.take().map(SenderInstruction.runAcrossShards)
         }
@@ -261,7 +261,7 @@ package struct PipelineOrder {
         guard !heldReads.isEmpty else { return nil }
         guard inFlightCommandCount == heldReads.count else {
             let followsWrite = inFlightCommandCount > heldReads.count + inFlightLoggedReadCount
-            return followsWrite && heldReads.count <= Self.readsPerLogEntryMax ? takeReadOrScriptInstruction() : nil
+            return followsWrite && heldReads.count <= Self.readsPerLogEntryMax ? takeInstructionBeforeWrite() : nil
         }
         orderingOfCommandsInFlight = .query
         return .sendReadsBypassingLog(exchange(&heldReads, with: []))

@@ -49,7 +49,7 @@ final class RequestReader {
 
     func takeRequest(_ interpreter: CommandInterpreter, for handler: ClientHandler) -> NextRequest {
         guard input.readableBytes > 0 else { return .incompleteOrBeingParsed }
-        scanner.isRestricted = interpreter.client.user == nil
+        scanner.isUnauthenticated = interpreter.client.user == nil
         let taken: NextRequest = input.withUnsafeReadableBytes { bytes in
             do throws(ProtocolError) {
                 switch try scanner.scan(bytes) {
@@ -108,7 +108,7 @@ final class RequestReader {
             currentRequest.startedAt = gateway.latencyRecorder.recordInlineReplyReturningNow(
                 arguments, since: currentRequest.startedAt, client)
         } else if gateway.latencyRecorder.slowLogSettings.slowerThanMicroseconds != nil {
-            currentRequest.copyForSlowLog(of: arguments, discardsEarlierCopies: handler.replies.owedReplies.isEmpty)
+            currentRequest.copyForSlowLog(of: arguments, discardsEarlierCopies: handler.replies.pendingReplies.isEmpty)
         }
         return .action(action)
     }

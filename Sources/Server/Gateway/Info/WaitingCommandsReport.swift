@@ -10,7 +10,7 @@ import NIOCore
 enum WaitingCommandsReport {
     private static let listedCommandsMax: Int = 1000
 
-    static func buildReplyFromAllEventLoops(_ gateway: Gateway, completion: @escaping (Reply) -> Void) {
+    static func buildReply(_ gateway: Gateway, completion: @escaping (Reply) -> Void) {
         gateway.gather { gateway in
             longestWaits(of: gateway.service.waitingCommands + gateway.handlersByClientID.values.compactMap(waitingCommand))
         } completion: { loops in

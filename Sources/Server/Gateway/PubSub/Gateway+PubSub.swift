@@ -64,7 +64,7 @@ extension Gateway {
 
     /// Sends a message to its subscribers on all nodes, and returns how many subscribers there are.
     func publishAndCountReceivers(_ publication: Publication) -> Int {
-        if NodeNotice(publication) == nil {
+        if InternalNotification(publication) == nil {
             on(PubSubExchange.owningEventLoopIndex, byteCount: publication.channel.count + publication.payload.count) {
                 $0.pubSub?.publish(publication)
             }
@@ -75,7 +75,7 @@ extension Gateway {
     package func handleBroadcast(_ message: Broadcast) {
         switch message {
         case .published(let publication):
-            switch NodeNotice(publication) {
+            switch InternalNotification(publication) {
             case .sentinelStateUpdate: sentinelEmulation.handlePeerMessage(publication.payload)
             case .users: service.administer(.nodeWide(.changeUsers(nil))) { _ in }
             // Ignore an unknown notification from a newer release. It can't be a client's message, since those arrive as `.pubSub`.
@@ -83,7 +83,7 @@ extension Gateway {
             }
         case .pubSub(let packet): pubSub?.handlePacket(packet)
         case .script(let source): scripts.cache.insert(source)
-        case .scriptsForgotten: scripts.cache.removeAll()
+        case .scriptsFlushed: scripts.cache.removeAll()
         case .scriptsKilled: scripts.engine?.kill()
         }
     }

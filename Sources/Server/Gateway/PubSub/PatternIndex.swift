@@ -7,14 +7,14 @@ struct PatternIndex {
     private var patternsByPrefix = PatternsByPrefix()
     private var patternsByReversedSuffix = PatternsByPrefix()
 
-    mutating func insert(_ pattern: Bytes) { withIndexForLongerAffix(pattern) { $0.insert(pattern, $1, literalPrefix: $2) } }
+    mutating func insert(_ pattern: Bytes) { withPrefixOrSuffixIndex(pattern) { $0.insert(pattern, $1, literalPrefix: $2) } }
     mutating func remove(_ pattern: Bytes) {
-        withIndexForLongerAffix(pattern) { index, _, start in index.remove(pattern, literalPrefix: start) }
+        withPrefixOrSuffixIndex(pattern) { index, _, start in index.remove(pattern, literalPrefix: start) }
     }
 
     /// Calls `body` with the prefix index or the suffix index, the compiled pattern, and the pattern's key in that index. The key is the
     /// pattern's literal prefix or suffix, whichever is longer, since a longer key matches fewer channels.
-    private mutating func withIndexForLongerAffix(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
+    private mutating func withPrefixOrSuffixIndex(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
         let glob = Glob(pattern)
         let prefix = glob.literalPrefix
         let suffix = glob.reversedLiteralSuffix

@@ -28,7 +28,7 @@ struct Subscriptions {
     private var locallySubscribedTopicCounts: [SubscriptionKind: Int] = [:]
     /// The channels and patterns whose number of subscribers on this node has changed, and has yet to be sent to the other nodes. Nil until
     /// `startRecordingCountChanges` is called.
-    private var topicsWithUnsentSubscriberCounts: Set<Topic>?
+    private var topicsWithUnsentCounts: Set<Topic>?
     /// When each client became a subscriber, by client id. A delayed message from another node is not delivered to clients that subscribed
     /// after it was published.
     var subscribedAtByClientID: [UInt64: NIODeadline] = [:]
@@ -92,12 +92,12 @@ struct Subscriptions {
         updateSubscribers(Topic(kind: kind, name: name)) { $0.localClientIDs.remove(client) }
     }
 
-    mutating func startRecordingCountChanges() { topicsWithUnsentSubscriberCounts = [] }
+    mutating func startRecordingCountChanges() { topicsWithUnsentCounts = [] }
 
     /// Returns this node's number of subscribers for each channel or pattern where it has changed since the last call.
     mutating func takeChangedSubscriberCounts() -> [TopicSubscriberCount] {
-        guard let taken = topicsWithUnsentSubscriberCounts, !taken.isEmpty else { return [] }
-        topicsWithUnsentSubscriberCounts = []
+        guard let taken = topicsWithUnsentCounts, !taken.isEmpty else { return [] }
+        topicsWithUnsentCounts = []
         return taken.map { (topic: $0, count: subscribersByKindAndName[$0.kind]?[$0.name]?.localClientIDs.count ?? 0) }
     }
 
@@ -123,6 +123,6 @@ struct Subscriptions {
         guard subscribers.localClientIDs.count != localBefore else { return }
         locallySubscribedTopicCounts[topic.kind, default: 0] += subscribers.localClientIDs.count.signum() - localBefore.signum()
         invariant(locallySubscribedTopicCount(of: topic.kind) >= 0, "each topic with local subscribers is counted")
-        topicsWithUnsentSubscriberCounts?.insert(topic)
+        topicsWithUnsentCounts?.insert(topic)
     }
 }

@@ -36,7 +36,7 @@ enum Action {
     indirect case relayConnection(to: Address)
     case reply(Reply)
     /// A reply that arrives later, for example from the other event loops for `CLIENT LIST`. With `closesConnection`, it is the last reply.
-    case gatheredReply(GatheredReply, closesConnection: Bool)
+    case deferredReply(DeferredReply, closesConnection: Bool)
     /// A reply that is given only once the client's earlier writes are answered, as for `WAIT`.
     case replyAfterEarlierWrites(Reply)
     /// Sends the reply, then closes the connection.
@@ -96,7 +96,7 @@ enum Action {
     /// Whether the gateway answers the request itself, without asking a shard.
     var isAnsweredByGateway: Bool {
         switch self {
-        case .reply, .gatheredReply, .replyAndClose, .closeWithoutReply, .replyAfterEarlierWrites, .publish, .changeSubscriptions: true
+        case .reply, .deferredReply, .replyAndClose, .closeWithoutReply, .replyAfterEarlierWrites, .publish, .changeSubscriptions: true
         default: false
         }
     }

@@ -20,7 +20,7 @@ final class CommandInterpreter {
     var transactionBuilder: TransactionBuilder { TransactionBuilder(gateway: gateway, client: client) }
 
     /// Whether a connection beyond `maxclients` may send this request: `DECREE`, `AUTH`, `CLIENT LIST` or `CLIENT KILL`.
-    private static func isOfOperator(_ arguments: Arguments) -> Bool {
+    private static func isAllowedOnReservedConnection(_ arguments: Arguments) -> Bool {
         if arguments.isWord(0, "DECREE") || arguments.isWord(0, "AUTH") { return true }
         return arguments.count > 1 && arguments.isWord(0, "CLIENT") && (arguments.isWord(1, "LIST") || arguments.isWord(1, "KILL"))
     }
@@ -33,7 +33,7 @@ final class CommandInterpreter {
         // Reset this first, so that an unknown command is not attributed to the command before it.
         client.lastCommand = nil
         if client.transaction == nil { client.tracking?.expireCachingChoice() }
-        if client.isOnReservedConnection, !Self.isOfOperator(arguments) {
+        if client.isOnReservedConnection, !Self.isAllowedOnReservedConnection(arguments) {
             gateway.counters.connectionsOverClientLimit += 1
             return .replyAndClose(.error(Gateway.tooManyClientsError))
         }
@@ -50,7 +50,7 @@ final class CommandInterpreter {
                 try checkACL(command, arguments)
             }
             if client.isOnReservedConnection, arguments.isWord(0, "DECREE"), !exchange(&client.hasClaimedReservedConnection, with: true) {
-                gateway.withClientDirectory { $0.keepReservedConnection(of: client.id) }
+                gateway.withClientDirectory { $0.claimReservedConnection(of: client.id) }
             }
             try checkAllowedToSubscriber(command)
             if client.transaction != nil, !command.traits.contains(.bypassesMultiQueue) {
@@ -100,12 +100,12 @@ final class CommandInterpreter {
 
     /// Runs a keyless command of a transaction, such as `SELECT`, and returns its reply. If the reply needs input from other event loops,
     /// `later` gets the pending reply, and the result is a null placeholder.
-    func runQueuedRequest(arguments: Arguments, onPendingReply later: (GatheredReply) -> Void) -> Reply {
+    func runQueuedRequest(arguments: Arguments, onPendingReply later: (DeferredReply) -> Void) -> Reply {
         isInsideExec = true
         defer { isInsideExec = false }
         switch interpret(arguments) {
         case .reply(let reply)?, .replyAndClose(let reply)?, .replyAfterEarlierWrites(let reply)?: return reply
-        case .gatheredReply(let gathered, _)?:
+        case .deferredReply(let gathered, _)?:
             later(gathered)
             return .null
         // Subscribe only if the connection is still open, since nothing would remove the subscription of a closed one.

@@ -37,7 +37,7 @@ final class CommandSpecification: Sendable {
     let makeTransactionStep: Handler<QueuedTransaction.ExecStep?>?
     let traits: Traits
     /// How the command is carried out when a script calls it. Nil if scripts can't call it.
-    let scriptRole: ScriptRole?
+    let scriptCallKind: ScriptCallKind?
     let subcommands: [CommandSpecification]
     /// The command's number among all commands and subcommands, by which the statistics are indexed.
     let statisticsIndex: Int = CommandSpecification.nextStatisticsIndex.add(1, ordering: .relaxed).oldValue
@@ -45,7 +45,7 @@ final class CommandSpecification: Sendable {
     private static let nextStatisticsIndex = Atomic<Int>(0)
 
     init(_ data: DataCommand) {
-        (description, self.dataCommand, scriptRole) = (data.description, data, .data(data))
+        (description, self.dataCommand, scriptCallKind) = (data.description, data, .data(data))
         handler = nil
         makeTransactionStep = nil
         traits = data.description.name == "get" ? .isGetCommand : []
@@ -55,7 +55,7 @@ final class CommandSpecification: Sendable {
     init(
         _ name: String, arity: Int, _ flags: [CommandDescription.Flag], keys: KeyPositions = .none, _ group: CommandDescription.Group,
         categories: [CommandDescription.Category]? = nil, tips: [CommandDescription.Tip] = [], since: String, complexity: String = "O(1)",
-        _ summary: String, subcommands: [CommandSpecification] = [], traits: Traits = [], scriptRole: ScriptRole? = nil,
+        _ summary: String, subcommands: [CommandSpecification] = [], traits: Traits = [], scriptCallKind: ScriptCallKind? = nil,
         makeTransactionStep: Handler<QueuedTransaction.ExecStep?>? = nil, handler: Handler<Action>?
     ) {
         description = CommandDescription(
@@ -64,7 +64,7 @@ final class CommandSpecification: Sendable {
         self.handler = handler
         self.makeTransactionStep = makeTransactionStep
         self.traits = traits
-        self.scriptRole = scriptRole
+        self.scriptCallKind = scriptCallKind
         self.subcommands = subcommands
     }
 
@@ -110,9 +110,9 @@ final class CommandSpecification: Sendable {
 }
 
 extension [CommandDescription.Flag] {
-    static let anyServerStateNoScript: Self = [.noscript, .loading, .stale]
-    static let administrative: Self = [.admin] + anyServerStateNoScript
-    static let anyServerStateFast: Self = [.loading, .stale, .fast]
+    static let noscriptLoadingStale: Self = [.noscript, .loading, .stale]
+    static let administrative: Self = [.admin] + noscriptLoadingStale
+    static let loadingStaleFast: Self = [.loading, .stale, .fast]
     /// The flags of a command that a client may send before it has authenticated, and while the server is busy.
-    static let allowedBeforeAuthentication: Self = anyServerStateNoScript + [.fast, .noAuth, .allowBusy]
+    static let allowedBeforeAuthentication: Self = noscriptLoadingStale + [.fast, .noAuth, .allowBusy]
 }

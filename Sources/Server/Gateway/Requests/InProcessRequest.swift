@@ -37,7 +37,7 @@ package final class InProcessRequest {
 
     private func interpret(_ arguments: Arguments) -> Action? {
         if let command = try? CommandTable.command(of: arguments), command.dataCommand == nil {
-            switch command.scriptRole {
+            switch command.scriptCallKind {
             case .evaluate?, .callFunction?: break
             default: return .error("ERR \(command.name.uppercased()) is no command on keys: send it to the node's client port")
             }

@@ -38,11 +38,13 @@ final class PendingScript {
     /// published messages, or a request that the gateway still has to run. Returns nil if the gateway has none to run, or if the leader's
     /// reply does not have one item for each request.
     func transactionSteps(of answer: ProcedureReply) -> [QueuedTransaction.ExecStep]? {
-        guard let stepsAfterCommit, let items = WrittenReplies.items(of: answer.reply), items.count == stepsAfterCommit.count else {
+        guard let stepsAfterCommit, let items = EncodedReplies.items(of: answer.reply), items.count == stepsAfterCommit.count else {
             return nil
         }
         var messages: [Int: [Publication]] = [:]
-        for (origin, publication) in zip(answer.origins, answer.publications) { messages[origin, default: []].append(publication) }
+        for (origin, publication) in zip(answer.publishingRequestIndexes, answer.publications) {
+            messages[origin, default: []].append(publication)
+        }
         return stepsAfterCommit.indices.map { index in
             guard let published = messages[index] else { return stepsAfterCommit[index] ?? .reply(.written(items[index])) }
             // For a `PUBLISH`, discard the leader's reply, so that the gateway counts the receivers itself. The leader counted them before

@@ -7,7 +7,7 @@ package import DecreeSharding
 import Synchronization
 
 /// Lets the script engine look up the commands that scripts call, and checks those calls against the ACLs.
-final class ScriptCommandTable: CommandPort {
+final class ScriptCommandTable: ScriptCommandLookup {
     /// Wraps a weak reference, because a `Sendable` class can't have a `weak var`, and Swift before 6.2.3 has no `weak let`.
     private struct WeakReference {
         weak var state: SharedGatewayState?
@@ -29,8 +29,8 @@ final class ScriptCommandTable: CommandPort {
 
     func description(of name: UnsafeRawBufferPointer) -> CommandDescription? { CommandTable.find(name)?.description }
 
-    func command(of arguments: Arguments) throws(RequestError) -> (flags: [CommandDescription.Flag], role: ScriptRole?)? {
-        try CommandTable.command(of: arguments).map { ($0.description.flags, $0.scriptRole) }
+    func command(of arguments: Arguments) throws(RequestError) -> (flags: [CommandDescription.Flag], role: ScriptCallKind?)? {
+        try CommandTable.command(of: arguments).map { ($0.description.flags, $0.scriptCallKind) }
     }
 
     func reply(to arguments: Arguments) -> Reply {
@@ -78,7 +78,7 @@ extension ScriptEngine {
         limits.raiseToFitLargestValues(cluster.settings)
         let parser = CommandParser(cluster.settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)
         self.init(
-            cluster: cluster, parser: parser, commands: ScriptCommandTable(), keysReplyMax: limits.keysCommandResultsMax, log: log,
+            cluster: cluster, parser: parser, commands: ScriptCommandTable(), keysCommandResultsMax: limits.keysCommandResultsMax, log: log,
             thread: thread)
     }
 }

@@ -43,7 +43,7 @@ package final class ScriptRegistry {
 
     func removeAllScripts() {
         cache.removeAll()
-        broadcast(.scriptsForgotten)
+        broadcast(.scriptsFlushed)
     }
 
     /// Kills the running script on every node, since a script runs at its shard's leader, which may be any node.

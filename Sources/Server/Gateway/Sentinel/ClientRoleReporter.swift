@@ -30,7 +30,7 @@ struct ClientRoleReporter {
 
     /// Whether this connection was told a role, primary or replica, that is no longer right. It then has to be closed, as Redis's Sentinel
     /// would do, because StackExchange.Redis asks for the role only on a new connection.
-    var isReportedRoleOutdated: Bool { client.sentinelState.wasToldNodeIsReplica.map { $0 != (primaryIfPosingAsReplica != nil) } ?? false }
+    var isReportedRoleOutdated: Bool { client.sentinelState.wasToldNodeIsReplica.map { $0 != (reportedPrimaryAddress != nil) } ?? false }
 
     func acquireReplicaRoleLease(forStackExchangeRedis isStackExchange: Bool = false) {
         guard client.listenerKind == .sentinel else { return }
@@ -46,8 +46,8 @@ struct ClientRoleReporter {
 
     func handleRoleCommand() -> Action {
         guard client.listenerKind != .sentinel else { return .reply(SentinelPort.roleReply(gateway)) }
-        return .replyFromAllLoops { reply in
-            withPrimaryIfPosingAsReplica { primary in
+        return .asyncReply { reply in
+            withReportedPrimaryAddress { primary in
                 guard let primary else { return reply(.array([.text("master"), .integer(0), .array([])])) }
                 reply(.array([.text("slave"), .text(primary.host), .integer(Int64(primary.port)), .text("connected"), .integer(0)]))
             }
@@ -62,8 +62,8 @@ struct ClientRoleReporter {
             if sections == ["replication"] { acquireReplicaRoleLease(forStackExchangeRedis: true) }
             return .reply(.verbatim(SentinelPort.infoText(sections, client, gateway)))
         }
-        return .replyFromAllLoops { reply in
-            withPrimaryIfPosingAsReplica { primary in
+        return .asyncReply { reply in
+            withReportedPrimaryAddress { primary in
                 gateway.info.buildInfoText(of: sections, gateway) {
                     reply(.verbatim(Self.rewritingRoleInInfoText($0, asReplicaOf: primary)))
                 }
@@ -79,20 +79,20 @@ struct ClientRoleReporter {
 
     /// The address of the client's primary, if this node is to tell the client that it is a replica of that one. Nil if it calls itself the
     /// primary.
-    private var primaryIfPosingAsReplica: Address? {
+    private var reportedPrimaryAddress: Address? {
         let audience = replicaRoleLeaseKey(forStackExchangeRedis: client.usesStackExchangeRedis)
-        guard client.listenerKind == .client, gateway.shared.sentinel.withLock({ $0.roleAndPinLeaseExpiries[audience] != nil }),
+        guard client.listenerKind == .client, gateway.shared.sentinel.withLock({ $0.clientHostLeaseExpiries[audience] != nil }),
             let topology = gateway.sentinelEmulation.currentTopology(for: client), topology.primary.node != topology.memberForThisNode.node
         else { return nil }
         return topology.primary.clientAddress
     }
 
-    private func withPrimaryIfPosingAsReplica(_ body: @escaping (_ primary: Address?) -> Void) {
+    private func withReportedPrimaryAddress(_ body: @escaping (_ primary: Address?) -> Void) {
         guard client.usesStackExchangeRedis, gateway.options.sentinel?.nodes.contains(where: { $0.sentinel != nil }) == true else {
-            return body(primaryIfPosingAsReplica)
+            return body(reportedPrimaryAddress)
         }
         gateway.sentinelEmulation.whenNodeHasStarted {
-            let primary = primaryIfPosingAsReplica
+            let primary = reportedPrimaryAddress
             client.sentinelState.wasToldNodeIsReplica = primary != nil
             body(primary)
         }

@@ -21,7 +21,7 @@ struct NodeHealth {
     private static let firstPeerReportTimeout: TimeAmount = .seconds(1)
     /// How long this node keeps serving clients while a peer reaches more shards than it does. The delay avoids needless failovers, since
     /// nodes notice at different times that a shard is down or back.
-    private static let unreachableShardsFailoverDelay: TimeAmount = .seconds(4)
+    private static let shardLossFailoverDelay: TimeAmount = .seconds(4)
     /// A peer that was still reachable this shortly before this node lost the majority is assumed to be alive, on the other side of a
     /// network partition.
     private static let partitionDetectionWindow: TimeAmount = .seconds(2)
@@ -79,7 +79,7 @@ struct NodeHealth {
         }
         let peers = direct.union(vouched)
         if isConnectedToMajority, !seen.isNodeShuttingDown,
-            now - (reachesFewerShardsThanPeerSince ?? now) < Self.unreachableShardsFailoverDelay
+            now - (reachesFewerShardsThanPeerSince ?? now) < Self.shardLossFailoverDelay
         {
             direct.insert(seen.ownNode.id)
         }
@@ -93,7 +93,7 @@ struct NodeHealth {
             isOwnNodeStarting: consecutiveSamplesWithoutMajority == nil && !seen.isNodeShuttingDown
                 && now - (startedAt ?? now) < Self.startupDurationMax,
             isOwnNodeStopping: seen.isNodeShuttingDown,
-            likelyMajorityPartitionNodes: serving.isEmpty ? guessNodesInMajorityPartition(seen, now: now) : [])
+            likelyMajorityNodes: serving.isEmpty ? guessMajorityNodes(seen, now: now) : [])
     }
 
     private mutating func recordReachablePeers(_ reached: Set<NodeID>, now: NIODeadline) {
@@ -109,7 +109,7 @@ struct NodeHealth {
 
     /// Guesses which nodes clients should try while this node reaches no majority, best guess first. A working majority can only be among
     /// the unreachable peers. If there are more of those than a majority needs, some may be dead, so the guess changes every few seconds.
-    private func guessNodesInMajorityPartition(_ seen: ReachabilitySample, now: NIODeadline) -> [NodeDescription] {
+    private func guessMajorityNodes(_ seen: ReachabilitySample, now: NIODeadline) -> [NodeDescription] {
         guard let lostAt = majorityLostAt else { return [] }
         let majority = seen.cluster.nodes.count / 2 + 1
         let peers = seen.cluster.nodes.sortedNearestFirst(from: seen.ownNode).filter { $0.id != seen.ownNode.id }

@@ -17,7 +17,7 @@ struct SentinelClusterView: Hashable, Sendable {
     let isOwnNodeStopping: Bool
     /// The nodes to send clients to when this node knows of no healthy one: those most likely to be in a majority beyond a network
     /// partition, best guess first. Empty at all other times.
-    let likelyMajorityPartitionNodes: [NodeDescription]
+    let likelyMajorityNodes: [NodeDescription]
 
     var canOwnNodeServeClients: Bool { servingNodes.contains(ownNode.id) }
     var isCutOffFromServingNodes: Bool { servingNodes.isEmpty && !isOwnNodeStarting }
@@ -29,11 +29,11 @@ struct SentinelClusterView: Hashable, Sendable {
     /// serve.
     func primary(for assignment: PrimaryAssignment?) -> NodeDescription {
         if let assignment, let node = node(assignment.primaryNode) {
-            if servingNodes.isEmpty ? likelyMajorityPartitionNodes.contains(node) : canReassignPrimaries || servingNodes.contains(node.id) {
+            if servingNodes.isEmpty ? likelyMajorityNodes.contains(node) : canReassignPrimaries || servingNodes.contains(node.id) {
                 return node
             }
         }
-        return nearestServingNode(to: assignment?.preferredNode ?? ownNode.id) ?? likelyMajorityPartitionNodes.first ?? ownNode
+        return nearestServingNode(to: assignment?.preferredNode ?? ownNode.id) ?? likelyMajorityNodes.first ?? ownNode
     }
 
     /// Returns the healthy node nearest to `home`: that node itself, else one in its datacenter, else any. The choice is deterministic, so

@@ -23,7 +23,7 @@ package struct SentinelEmulation {
         guard updateState({ $0.recordSampleReturningRenewalDue(seen) }) else { return }
         gateway.onEveryLoop { gateway in
             for handler in gateway.handlersByClientID.values {
-                if let client = handler.client { gateway.sentinelEmulation.renewRoleAndPinLeases(of: client) }
+                if let client = handler.client { gateway.sentinelEmulation.renewClientHostLeases(of: client) }
             }
         }
     }
@@ -83,7 +83,7 @@ package struct SentinelEmulation {
             return (value, before, state.view, exchange(&state.pendingNotifications, with: SentinelState.PendingNotifications()))
         }
         let bytes = effects.messageToPeers.bytes
-        if !bytes.isEmpty { gateway.broadcast(NodeNotice.sentinelStateUpdate.makeBroadcast(bytes)) }
+        if !bytes.isEmpty { gateway.broadcast(InternalNotification.sentinelStateUpdate.makeBroadcast(bytes)) }
         if after != before {
             gateway.shared.options.withLock { $0.sentinel = after }
             gateway.sharedStateChanged()
@@ -106,7 +106,7 @@ package struct SentinelEmulation {
             .error("READONLY this node reaches no majority, or not all shards: nothing has happened. Ask a Sentinel for another node"))
     }
 
-    private func renewRoleAndPinLeases(of client: ClientState) {
+    private func renewClientHostLeases(of client: ClientState) {
         ClientRoleReporter(gateway, client).renewReplicaRoleLeases()
         guard client.isSubscriber, client.listenerKind == .sentinel || Self.isSentinelConnection(client),
             let host = gateway.options.sentinel?.clientHostAddress(of: client)

@@ -18,7 +18,7 @@ struct SentinelEvents: Sendable {
     func messages(for client: ClientState, _ assignment: PrimaryAssignment?) -> [Reply] {
         guard !viewBeforeChange.isOwnNodeStarting else { return [] }
         let topology = ClientTopology(viewAfterChange, assignment, for: client)
-        var events: [Event] = primariesToSwitchFrom(for: client, assignment).map {
+        var events: [Event] = outdatedPrimaries(for: client, assignment).map {
             (
                 "+switch-master",
                 "\(viewAfterChange.clusterName) \(Self.hostAndPort(topology.member($0).clientAddress)) \(Self.hostAndPort(topology.primary.clientAddress))"
@@ -33,7 +33,7 @@ struct SentinelEvents: Sendable {
 
     /// Returns the nodes that the client may still take for its primary, and should leave. Each is announced as the old address in a
     /// `+switch-master` event.
-    private func primariesToSwitchFrom(for client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
+    private func outdatedPrimaries(for client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
         // Announce nothing if this node has lost the majority and can't reach the client's primary. That primary may be working on the
         // other side of a partition. If it does fail, the nodes of the majority announce that.
         if viewAfterChange.isCutOffFromServingNodes, let node = assignment?.primaryNode, node != viewAfterChange.ownNode.id,

@@ -4,7 +4,7 @@ import DecreePaxos
 ///
 ///     HOST                                  a client on this machine has asked for its primary
 ///     primary,HOST,NODE,HOME,EPOCH,TIME     that machine's primary and its preferred node (`PrimaryAssignment`)
-///     roles,KEY                             renews a lease in `SentinelState.roleAndPinLeaseExpiries`
+///     roles,KEY                             renews a lease in `SentinelState.clientHostLeaseExpiries`
 ///     report,NODE,GAPS,SERVING,…            a node's number of unreachable shards, and the healthy nodes (`NodeHealth.Report`)
 struct SentinelMessage {
     var clientHostPrimaries: [(host: String, assignment: PrimaryAssignment?)] = []

@@ -25,7 +25,7 @@ struct SentinelState {
     /// health reports which show that it is.
     private static let newPrimaryFailoverDelay: TimeAmount = .milliseconds(500)
     private static let healthReportInterval: TimeAmount = .seconds(5)
-    private static let roleAndPinLeaseDuration: TimeAmount = .seconds(12)
+    private static let clientHostLeaseDuration: TimeAmount = .seconds(12)
 
     /// The current monotonic time. This type reads no clock, so the caller sets this and `wallClockMicroseconds` (Unix time) before each
     /// update.
@@ -39,7 +39,7 @@ struct SentinelState {
     private(set) var clientHosts = SentinelClientHosts()
     /// When each lease of a client host expires. There are two kinds. The key `HOST/stays` pins a host to its current primary after a
     /// failover. Any other key makes all nodes but the host's primary tell it that they are replicas (see `ClientRoleReporter`).
-    private(set) var roleAndPinLeaseExpiries: [String: NIODeadline] = [:]
+    private(set) var clientHostLeaseExpiries: [String: NIODeadline] = [:]
     private(set) var health = NodeHealth()
     private var needsHealthReportBroadcast: Bool = false
     private var lastSampleSawBrokenLink: Bool = false
@@ -66,7 +66,7 @@ struct SentinelState {
         // Without a majority, let no lease of a client host expire, because renewals from other nodes can't arrive. On expiry, this node
         // would wrongly tell that host that it is a primary instead of a replica.
         if !next.canReassignPrimaries {
-            roleAndPinLeaseExpiries = roleAndPinLeaseExpiries.mapValues { _ in now + Self.roleAndPinLeaseDuration }
+            clientHostLeaseExpiries = clientHostLeaseExpiries.mapValues { _ in now + Self.clientHostLeaseDuration }
         } else if isDue {
             removeExpiredLeases()
         }
@@ -75,9 +75,9 @@ struct SentinelState {
         }
         if exchange(&needsFullStateBroadcast, with: false) {
             pendingNotifications.messageToPeers.clientHostPrimaries = clientHosts.entriesByHost.map { ($0.key, $0.value.primaryAssignment) }
-            pendingNotifications.messageToPeers.renewedLeaseKeys = Array(roleAndPinLeaseExpiries.keys)
+            pendingNotifications.messageToPeers.renewedLeaseKeys = Array(clientHostLeaseExpiries.keys)
         }
-        return isDue && !roleAndPinLeaseExpiries.isEmpty
+        return isDue && !clientHostLeaseExpiries.isEmpty
     }
 
     mutating func handlePeerMessage(_ message: SentinelMessage) {
@@ -111,7 +111,7 @@ struct SentinelState {
         if let assignment = clientHosts[host] {
             guard mayReturn, assignment.preferredNode == view.ownNode.id else { return pinToCurrentPrimary(host: host) }
             guard view.canOwnNodeServeClients, assignment.primaryNode != node.id,
-                roleAndPinLeaseExpiries[Self.primaryPinLeaseKey(of: host)] == nil
+                clientHostLeaseExpiries[Self.primaryPinLeaseKey(of: host)] == nil
             else { return }
         }
         assignPrimary(node.id, to: host, preferredNode: view.ownNode.id)
@@ -119,7 +119,7 @@ struct SentinelState {
     }
 
     mutating func renewReplicaRoleLease(key audience: String, forHost host: String) {
-        if roleAndPinLeaseExpiries[audience] == nil { delayRepliesForPeerPropagation(host) }
+        if clientHostLeaseExpiries[audience] == nil { delayRepliesForPeerPropagation(host) }
         renewAndBroadcastLease(key: audience)
     }
 
@@ -136,7 +136,7 @@ struct SentinelState {
     private mutating func renewAndBroadcastLease(key audience: String) {
         // Renew the lease at most once a second. Each renewal is broadcast to all nodes, and some clients trigger one by asking a Sentinel
         // before every connection.
-        guard roleAndPinLeaseExpiries[audience] ?? now < now + Self.roleAndPinLeaseDuration - .seconds(1) else { return }
+        guard clientHostLeaseExpiries[audience] ?? now < now + Self.clientHostLeaseDuration - .seconds(1) else { return }
         renewLeaseLocally(key: audience)
         pendingNotifications.messageToPeers.renewedLeaseKeys.append(audience)
     }
@@ -190,16 +190,16 @@ struct SentinelState {
     }
 
     private mutating func renewLeaseLocally(key audience: String) {
-        guard roleAndPinLeaseExpiries.count < SentinelClientHosts.hostCountMax || roleAndPinLeaseExpiries[audience] != nil else { return }
-        if roleAndPinLeaseExpiries.updateValue(now + Self.roleAndPinLeaseDuration, forKey: audience) == nil {
+        guard clientHostLeaseExpiries.count < SentinelClientHosts.hostCountMax || clientHostLeaseExpiries[audience] != nil else { return }
+        if clientHostLeaseExpiries.updateValue(now + Self.clientHostLeaseDuration, forKey: audience) == nil {
             pendingNotifications.reportedRolesMayHaveChanged = true
         }
-        invariant(roleAndPinLeaseExpiries.count <= SentinelClientHosts.hostCountMax, "the number of leases stays within its limit")
+        invariant(clientHostLeaseExpiries.count <= SentinelClientHosts.hostCountMax, "the number of leases stays within its limit")
     }
 
     private mutating func removeExpiredLeases() {
-        for (audience, end) in roleAndPinLeaseExpiries where end <= now {
-            roleAndPinLeaseExpiries[audience] = nil
+        for (audience, end) in clientHostLeaseExpiries where end <= now {
+            clientHostLeaseExpiries[audience] = nil
             pendingNotifications.reportedRolesMayHaveChanged = true
         }
     }

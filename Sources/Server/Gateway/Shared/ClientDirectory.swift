@@ -60,10 +60,10 @@ struct ClientDirectory {
 
     mutating func remove(_ client: UInt64) {
         eventLoopByClient[client] = nil
-        if reservedClientIDs.remove(client) != nil { keepReservedConnection(of: client) }
+        if reservedClientIDs.remove(client) != nil { claimReservedConnection(of: client) }
     }
 
-    mutating func keepReservedConnection(of client: UInt64) { unclaimedClientIDs.removeAll { $0 == client } }
+    mutating func claimReservedConnection(of client: UInt64) { unclaimedClientIDs.removeAll { $0 == client } }
 
     /// Queues a message for this node's subscribers, and returns the number of its subscribers on all nodes. For a message that arrives
     /// late from another node, `time` is when it was published. Clients that subscribed after that are skipped, since they may already have

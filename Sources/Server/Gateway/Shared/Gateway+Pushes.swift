@@ -42,7 +42,7 @@ extension Gateway {
             if client.protocolVersion == .resp3 {
                 let send = { handler.push(.invalidation(of: keys)) }
                 if !isRedirected, handler.waitingRequests.blockedCommand?.tryDeferInvalidation(of: keys, send: send) == true { return }
-                if isRedirected || handler.replies.owedReplies.oldestSlotTrackingState?.tryDeferInvalidation(of: keys) != true { send() }
+                if isRedirected || handler.replies.pendingReplies.oldestSlotTrackingState?.tryDeferInvalidation(of: keys) != true { send() }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
                 handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .keyNames(of: keys)]))
             }

@@ -15,7 +15,7 @@ package final class SharedGatewayState: Sendable {
         var idleTimeoutSeconds: Int
         var trackedKeysMax: Int
         var keyspaceEvents: KeyspaceEventFlags
-        var encodingThresholds: EncodingBounds = .standard
+        var encodingThresholds: EncodingThresholds = .standard
         var slowLog = SlowLog.Settings()
         /// The end and the scope of the current `CLIENT PAUSE`. Nil if there is none.
         var clientPause: (until: NIODeadline, onlyWrites: Bool)?

@@ -8,7 +8,7 @@ struct CommandInFlight {
     let startedAt: NIODeadline
     let kind: CommandLatencyClass
     /// The number that identifies the command, such as `GET`, in the per-command statistics (`CommandSpecification.statisticsIndex`).
-    let commandTableIndex: Int
+    let statisticsIndex: Int
     /// The index of the command's shard among the cluster's shards. Nil if the command concerns several shards or none.
     var shardIndex: Int?
     /// The command's estimated cost, which `AdmissionControl` counts until the reply. It is 0 for blocking commands.
@@ -57,7 +57,7 @@ final class CommandLatencyRecorder {
         if isBatchScheduled { cachedClockReading = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
         latencyMetrics.add(nanoseconds: nanoseconds, command.kind, shard: command.shardIndex)
-        commandStatistics.recordCall(latencyNanoseconds: nanoseconds, commandIndex: command.commandTableIndex)
+        commandStatistics.recordCall(latencyNanoseconds: nanoseconds, commandIndex: command.statisticsIndex)
         // Leave blocking commands such as `BLPOP`, whose cost is 0, out of `LATENCY`, because their clients have asked to wait.
         if command.admissionWorkUnits > 0 { recordLatencyEventIfSlow(nanoseconds) }
         if slowLogSettings.isSlow(nanoseconds: nanoseconds), let client, let request = command.requestCopyForSlowLog {

@@ -25,7 +25,7 @@ struct TransactionBuilder {
                 // As in Redis, an error in the arguments only becomes this request's reply in `EXEC`. But exceeding a limit that only
                 // Decree has aborts the whole transaction. Redis would have run every command, so no application is prepared for one of
                 // them to be skipped.
-                guard !error.isLimit else { throw error }
+                guard !error.exceedsLimit else { throw error }
                 client.transaction?.append(CopiedArguments(arguments), keys: [], error: error)
             }
             let byteCount = client.transaction?.requestByteCount ?? 0
@@ -47,13 +47,13 @@ struct TransactionBuilder {
 
     private func validateAndAppend(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
         let copy = CopiedArguments(arguments)
-        switch command.scriptRole {
+        switch command.scriptCallKind {
         case .evaluate(let reference)?:
-            let request = try ScriptCommands.makeScriptExecutionRequest(arguments, reference, client, gateway)
+            let request = try ScriptCommands.makeScriptRequest(arguments, reference, client, gateway)
             try checkEveryKeyBelongsToAShard(request.keys)
             client.transaction?.append(request, sentAs: copy)
         case .callFunction?:
-            let keys = try FunctionCommands.storageKeysOfFunctionCall(arguments, client, gateway)
+            let keys = try FunctionCommands.fcallKeys(arguments, client, gateway)
             try checkEveryKeyBelongsToAShard(keys)
             client.transaction?.append(copy, keys: keys, isScript: true)
         case .select?:
@@ -104,14 +104,14 @@ struct TransactionBuilder {
     /// Splits one request of a transaction that the leader runs like a script. `words` are the arguments for the leader, and `own` is what
     /// the gateway does after the commit. If the leader has nothing to do, it gets a `PING`, so that its replies still line up with the
     /// requests.
-    static func splitIntoLeaderAndGatewayParts(_ request: QueuedTransaction.Request) -> (
+    static func splitBetweenLeaderAndGateway(_ request: QueuedTransaction.Request) -> (
         words: CopiedArguments, own: QueuedTransaction.ExecStep?
     ) {
         let ping = CopiedArguments([Bytes("PING".utf8)])
         if let error = request.argumentError { return (ping, .reply(.error(error.text))) }
-        let role = request.arguments.with { (try? CommandTable.command(of: $0))?.scriptRole }
+        let role = request.arguments.with { (try? CommandTable.command(of: $0))?.scriptCallKind }
         switch role {
-        case nil, .node: return (ping, .keylessCommand(request.arguments))
+        case nil, .answeredByNode: return (ping, .keylessCommand(request.arguments))
         case .select: return (request.arguments, .keylessCommand(request.arguments))
         default: return (request.arguments, nil)
         }

@@ -65,7 +65,7 @@ struct TransactionExecutor {
             let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {
                 let read = interpreter.transactionBuilder.keysRead(by: queued)
-                handler.replies.owedReplies.attachTrackingState(
+                handler.replies.pendingReplies.attachTrackingState(
                     CommandTrackingState(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
             }
             guard !commands.isEmpty || !watched.isEmpty else {
@@ -82,7 +82,7 @@ struct TransactionExecutor {
     private func runAsProcedure(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
         let client = dispatcher.client
         let requests: [(words: CopiedArguments, own: QueuedTransaction.ExecStep?)] = queued.requests.map(
-            TransactionBuilder.splitIntoLeaderAndGatewayParts)
+            TransactionBuilder.splitBetweenLeaderAndGateway)
         let own = requests.map(\.own)
         let keys = queued.keys + client.watchedKeyVersions.map(\.key)
         let isLocal = gateway.service.shardPlacement(of: queued.keys) == .oneShard
@@ -109,7 +109,7 @@ struct TransactionExecutor {
         }
         let wasHolding = handler.replies.holdPushesAndGetWasHolding()
         defer { if !wasHolding { handler.replies.releasePushes() } }
-        var missing: [(index: Int, reply: GatheredReply)] = []
+        var missing: [(index: Int, reply: DeferredReply)] = []
         // The requests without keys run now, after the commit.
         let replies: [QueuedCommandReply] = steps.indices.map { index -> QueuedCommandReply in
             switch steps[index] {

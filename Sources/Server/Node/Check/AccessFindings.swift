@@ -10,8 +10,8 @@ struct AccessFindings {
     let configurationPath: String
 
     /// Checks the users, and each node's certificate. A missing file only gives a note, since it may exist on other machines.
-    func ofAllNodes() async -> [CheckFinding] {
-        var findings = ofUsers()
+    func checkAllNodes() async -> [CheckFinding] {
+        var findings = checkUsersFile()
         if cluster.settings.monitoring == .users, cluster.users == nil {
             findings.append(.note("monitoring: users has no effect while the cluster has no users"))
         }
@@ -31,7 +31,7 @@ struct AccessFindings {
             + (absent.isEmpty ? [] : [.note("\(folder) has no key of \(NameList.text(absent)) to read: check there, with --node")])
     }
 
-    private func ofUsers() -> [CheckFinding] {
+    private func checkUsersFile() -> [CheckFinding] {
         var findings: [CheckFinding] = []
         if case .file(let name)? = cluster.users {
             let path = AccessFiles.path(name, besides: configurationPath)
@@ -45,7 +45,7 @@ struct AccessFindings {
             text = try UsersText(of: cluster, at: configurationPath)
             _ = try text?.passwordSources()
         } catch { return [.problem(.configuration("\(error)"))] }
-        if let text, text.locksEverybodyOut { return [.note("\(text.path): \(AccessFiles.lockOutText)")] }
+        if let text, text.locksEverybodyOut { return [.note("\(text.path): \(AccessFiles.noUserCanLogInWarning)")] }
         do throws(ConfigurationProblem) { _ = try text?.users() } catch { findings.append(.note("no node would start here: \(error)")) }
         return findings
     }

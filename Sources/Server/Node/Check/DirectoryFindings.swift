@@ -12,25 +12,25 @@ struct DirectoryFindings {
     /// Whether a node is running in the directory.
     let isInUse: Bool
     /// The error that the node's start would fail with.
-    private(set) var failure: ExitFailure?
+    private(set) var startFailure: ExitFailure?
 
     init(of directory: String, cluster: ClusterDescription, node: NodeDescription) {
         // A node creates its directory, but not the parent.
         let existingPath = FileLookup.mayExist(directory) ? directory : Self.parent(of: directory)
-        var lockHolder: CheckFinding?
+        var directoryInUseNote: CheckFinding?
         var findings: [CheckFinding] = []
         do throws(ExitFailure) {
             try Self.checkIsWritable(existingPath)
-            if existingPath == directory { lockHolder = try Self.lockHolder(of: directory, cluster) }
-            findings = try Self.replicas(in: directory, cluster, node)
+            if existingPath == directory { directoryInUseNote = try Self.directoryInUseNote(of: directory, cluster) }
+            findings = try Self.replicaFindings(in: directory, cluster, node)
         } catch {
             findings = [.problem(error)]
-            failure = error
+            startFailure = error
         }
-        isInUse = lockHolder != nil
+        isInUse = directoryInUseNote != nil
         all =
-            [lockHolder].compactMap { $0 } + findings
-            + [Self.freeSpace(in: existingPath, reserve: cluster.settings.diskReserveBytes)].compactMap { $0 }
+            [directoryInUseNote].compactMap { $0 } + findings
+            + [Self.freeSpaceFinding(in: existingPath, reserve: cluster.settings.diskReserveBytes)].compactMap { $0 }
     }
 
     private static func parent(of directory: String) -> String {
@@ -47,9 +47,9 @@ struct DirectoryFindings {
     }
 
     /// A note that names the process using the directory, or nil if none does.
-    private static func lockHolder(of directory: String, _ cluster: ClusterDescription) throws(ExitFailure) -> CheckFinding? {
+    private static func directoryInUseNote(of directory: String, _ cluster: ClusterDescription) throws(ExitFailure) -> CheckFinding? {
         do throws(StorageError) {
-            try NodeStorage.checkFits(directory, cluster)
+            try NodeStorage.checkDirectoryMatchesCluster(directory, cluster)
             // The lock is released immediately, so that it does not keep a node from starting.
             _ = try NodeDirectoryLock(reading: directory)
             return nil
@@ -60,13 +60,13 @@ struct DirectoryFindings {
     }
 
     /// One finding for each replica, or one for a directory that has none.
-    private static func replicas(
+    private static func replicaFindings(
         in directory: String, _ cluster: ClusterDescription, _ node: NodeDescription
     ) throws(ExitFailure) -> [CheckFinding] {
         let folders = ReplicaFolders(in: directory)
-        let lost: [String]
-        do throws(StorageError) { lost = try folders.lost(of: cluster, at: node) } catch { throw ExitFailure(error) }
-        let isOld = !lost.isEmpty || cluster.shards.contains { ReplicaPaths.isReplica("\(directory)/\($0.name)") }
+        let lostShardNames: [String]
+        do throws(StorageError) { lostShardNames = try folders.lostShardNames(of: cluster, at: node) } catch { throw ExitFailure(error) }
+        let isOld = !lostShardNames.isEmpty || cluster.shards.contains { ReplicaPaths.isReplica("\(directory)/\($0.name)") }
         guard isOld else { return [.intact("\(directory) is new: the node starts without data")] }
         var findings: [CheckFinding] = []
         var stored: [ShardID: StoredKeyLookup?] = [:]
@@ -91,7 +91,7 @@ struct DirectoryFindings {
                     stored[shard.id] = try StoredKeyLookup(replica)
                 }
             } catch {
-                guard error.kind == .damaged, folders.setsAside(damaged: shard, of: cluster) else { throw ExitFailure(error) }
+                guard error.kind == .damaged, folders.shouldQuarantine(damaged: shard, of: cluster) else { throw ExitFailure(error) }
                 findings.append(.note("\(path) is damaged, and the node goes on without it: decree verify says more"))
             }
         }
@@ -107,7 +107,7 @@ struct DirectoryFindings {
         return replica.membershipStage == .notMember ? .note("\(text), and does not vote: run decree replace") : .intact(text)
     }
 
-    private static func freeSpace(in existingPath: String, reserve: Int) -> CheckFinding? {
+    private static func freeSpaceFinding(in existingPath: String, reserve: Int) -> CheckFinding? {
         guard let free = StorageEnvironment.onRealFileSystem().fileSystem.freeBytes(in: existingPath) else { return nil }
         let text = "\(free >> 20) MiB are free on the disk"
         return free < UInt64(reserve) ? .note("\(text), less than disk-reserve (\(reserve >> 20) MiB): writes are refused") : .intact(text)

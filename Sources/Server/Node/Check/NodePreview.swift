@@ -13,5 +13,5 @@ package struct NodePreview {
     }
 
     /// Where the node listens for clients.
-    package var listeningAddress: Address { node.listening(for: node.client) }
+    package var listeningAddress: Address { node.listenAddress(for: node.client) }
 }

@@ -18,7 +18,7 @@ package enum PortCheck {
         if settings.transport == .udp { ports.append(("peer", node.peer, .udp)) }
         ports.append(("client", node.client, .tcp))
         if let sentinel = node.sentinel { ports.append(("sentinel", sentinel, .tcp)) }
-        return ports.map { ($0.role, node.listening(for: $0.address), $0.networkProtocol) }
+        return ports.map { ($0.role, node.listenAddress(for: $0.address), $0.networkProtocol) }
     }
 
     /// An error message for the first port or socket that would keep the node from starting. Nil if all are free.
@@ -50,7 +50,7 @@ package enum PortCheck {
         do throws(LookupProblem) { addresses = try NameLookup.blocking(address) } catch { return "\(error)" }
         // A node binds UDP to the first address of a name, and TCP to all of its local addresses.
         let codes = addresses.prefix(networkProtocol == .udp ? 1 : addresses.count).map { result(ofBinding: $0, networkProtocol) }
-        let code = codes.first { $0 != 0 && !Listening.isMissing($0) } ?? (codes.contains(0) ? 0 : codes.first ?? EADDRNOTAVAIL)
+        let code = codes.first { $0 != 0 && !Listening.isAddressMissing($0) } ?? (codes.contains(0) ? 0 : codes.first ?? EADDRNOTAVAIL)
         return code == 0 ? nil : Listening.reason(code)
     }
 

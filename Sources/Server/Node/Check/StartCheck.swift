@@ -19,7 +19,7 @@ package struct StartCheck {
             guard let nodeName else {
                 let cluster = try ClusterFile.cluster(at: configurationPath)
                 if cluster.users == nil { try Self.refuseOpenAccess(to: cluster, files: .unrestricted, users: .unrestricted) }
-                findings = ClusterFindings.all(of: cluster) + Self.peers(of: cluster)
+                findings = ClusterFindings.all(of: cluster) + Self.peerFindings(of: cluster)
                 return
             }
             let own = try directory.map { directory throws(ExitFailure) in
@@ -35,7 +35,7 @@ package struct StartCheck {
                 directoryFindings?.isInUse == true ? [] : Self.portFindings(of: node, cluster.settings) + Self.socketFindings(of: node)
             // List the findings in startup order, so that the first problem is the one on which the node would exit.
             findings =
-                ClusterFindings.all(of: cluster) + [access] + Self.peers(of: cluster) + (directoryFindings?.all ?? []) + ports
+                ClusterFindings.all(of: cluster) + [access] + Self.peerFindings(of: cluster) + (directoryFindings?.all ?? []) + ports
             findings.append(Self.openFileLimitFinding(cluster, node, directory: directory ?? ""))
         } catch {
             findings = [.problem(error)]
@@ -43,22 +43,22 @@ package struct StartCheck {
     }
 
     /// Adds problems with which a node starts, but peers or clients reject it. Without `nodeName`, checks all files on this machine.
-    package mutating func addAccess(configurationPath: String, nodeName: String?) async {
+    package mutating func addAccessFindings(configurationPath: String, nodeName: String?) async {
         guard let cluster = try? ClusterFile.cluster(at: configurationPath) else { return }
         let access = AccessFindings(cluster: cluster, configurationPath: configurationPath)
         findings += AccessFiles.warnings(of: cluster, at: configurationPath).map(CheckFinding.note)
-        guard let nodeName else { return findings += await access.ofAllNodes() }
+        guard let nodeName else { return findings += await access.checkAllNodes() }
         guard let node = cluster.node(named: nodeName) else { return }
         findings += await access.of(node).filter { !findings.contains($0) }
     }
 
     /// Throws if the node could not listen. Call this before migrating any file, since the previous release refuses migrated files.
-    static func requirePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
+    static func requireFreePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
         guard PortCheck.problem(of: node, cluster.settings) != nil else { return }
         // Prefer the directory's error, such as that this node is already running. Recheck the ports, since that process may have exited.
         let found = DirectoryFindings(of: directory, cluster: cluster, node: node)
         guard !found.isInUse, let problem = PortCheck.problem(of: node, cluster.settings) else { return }
-        throw found.failure ?? .unavailable(problem)
+        throw found.startFailure ?? .unavailable(problem)
     }
 
     /// Checks the node's certificates and users.
@@ -68,30 +68,30 @@ package struct StartCheck {
         let (files, users) = try AccessFiles.read(configurationPath, cluster, node)
         var effective = users
         if let directory {
-            effective = (try NodeUsers.copy(in: directory) ?? UserChanges()).applied(to: users)
-            let protections = Protections(directory: directory)
+            effective = (try NodeUsers.copy(in: directory) ?? ACLUserChanges()).applied(to: users)
+            let protections = ProtectionMarkers(directory: directory)
             try protections.checkUsers(files: users, users: effective)
             try protections.checkEncryption(cluster.encryption, users: effective)
         }
         try refuseOpenAccess(to: cluster, files: users, users: effective)
         let encryption = files.encryption == nil ? "connections are not encrypted" : "connections are encrypted"
-        if effective.locksEverybodyOut { return .note("\(encryption), and \(AccessFiles.lockOutText)") }
-        guard effective.isOpen else { return .intact("\(encryption), and clients need a user") }
+        if effective.locksEverybodyOut { return .note("\(encryption), and \(AccessFiles.noUserCanLogInWarning)") }
+        guard effective.allowsAnonymousFullAccess else { return .intact("\(encryption), and clients need a user") }
         return cluster.needsClientCertificates
             ? .intact("\(encryption), and clients need a certificate") : .note("\(encryption), and \(AccessFiles.openAccessWarning(node))")
     }
 
     private static func refuseOpenAccess(to cluster: ClusterDescription, files: Users, users: Users) throws(ExitFailure) {
-        try PasswordGuard(cluster, login: .followsFiles).checkRunning(with: files, users: users)
+        try PasswordGuard(cluster, login: .decidedByClusterFile).checkRunning(with: files, users: users)
     }
 
-    private static func peers(of cluster: ClusterDescription) -> [CheckFinding] {
-        cluster.peerWarning(of: cluster.nodes).map { [.note($0)] } ?? []
+    private static func peerFindings(of cluster: ClusterDescription) -> [CheckFinding] {
+        cluster.unauthenticatedPeerWarning(of: cluster.nodes).map { [.note($0)] } ?? []
     }
 
     private static func portFindings(of node: NodeDescription, _ settings: ClusterSettings) -> [CheckFinding] {
         var ports = PortCheck.neededPorts(of: node, settings)
-        if let http = node.http { ports.append(("http", node.listening(for: http), .tcp)) }
+        if let http = node.http { ports.append(("http", node.listenAddress(for: http), .tcp)) }
         return ports.map { role, address, networkProtocol in
             let name = "\(role) port \(address) (\(networkProtocol.rawValue))"
             guard let problem = PortCheck.problem(with: address, networkProtocol) else { return .intact("\(name) is free") }
@@ -107,7 +107,7 @@ package struct StartCheck {
     }
 
     private static func openFileLimitFinding(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String) -> CheckFinding {
-        let openFiles = OpenFiles.withRaisedLimit()
+        let openFiles = OpenFileBudget.withRaisedLimit()
         let usualMax = GatewayLimits().clientsMax
         let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: LoopPlacement.defaultCount(), atMost: usualMax)
         let text = "\(openFiles.limit) open files allow \(clientsMax) clients"

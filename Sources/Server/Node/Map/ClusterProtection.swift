@@ -21,7 +21,7 @@ package struct ClusterProtection: Codable, Hashable, Sendable {
 
     /// Returns the record with `node` marked as unprotected. Its file may just be outdated, so protection stays in force while a majority
     /// of `all` is protected. Once lifted, it is not put back into force by the nodes that remain protected.
-    package func releasing(_ node: String, of all: [String]) -> ClusterProtection {
+    package func markingUnprotected(_ node: String, of all: [String]) -> ClusterProtection {
         var next = self
         next.nodes.removeAll { $0 == node }
         next.isInForce = isInForce && next.hasMajority(of: all)

@@ -17,7 +17,7 @@ struct DirectoryClaim: Sendable {
     let node: NodeDescription
     /// The cluster as of the first map that the node read.
     let cluster: ClusterDescription
-    let presentCluster: @Sendable () async -> ClusterDescription
+    let currentCluster: @Sendable () async -> ClusterDescription
     let identity: MapIdentity
     let runtime: NodeRuntimeHandle
     let log: Logger
@@ -42,9 +42,9 @@ struct DirectoryClaim: Sendable {
         while true {
             do throws(ExitFailure) {
                 // The identity comes first, so that no shard begins in a directory that lacks it.
-                if !hasIdentity { hasIdentity = try await identity.agree(among: peers(), runtime) }
+                if !hasIdentity { hasIdentity = try await identity.synchronizeWithMap(among: peers(), runtime) }
                 if hasIdentity, try await tryClaim(predatesDirectoryID: predatesDirectoryID) {
-                    return await runtime.mapIsKnown(isDirectoryClaimed: true)
+                    return await runtime.clusterMapBecameKnown(isDirectoryClaimed: true)
                 }
             } catch {
                 // It is normal for the map to have no leader yet, and the status already reports that.
@@ -57,13 +57,13 @@ struct DirectoryClaim: Sendable {
         }
     }
 
-    private func peers() async -> [NodeID] { await presentCluster().nodes.map(\.id).filter { $0 != node.id } }
+    private func peers() async -> [NodeID] { await currentCluster().nodes.map(\.id).filter { $0 != node.id } }
 
     /// Records this directory unconditionally, because the operator has given up the node's previous one.
     func replaceClaim() async throws(ExitFailure) {
         try await MapTable(runtime).setDirectory(try Self.ownID(in: directory), of: node.id)
         log.warning("the former directory is given up: shards that only it had begin again without their keys")
-        await runtime.mapIsKnown(isDirectoryClaimed: true)
+        await runtime.clusterMapBecameKnown(isDirectoryClaimed: true)
     }
 
     private func tryClaim(predatesDirectoryID: Bool) async throws(ExitFailure) -> Bool {
@@ -76,7 +76,7 @@ struct DirectoryClaim: Sendable {
         let recorded = try await table.directory(of: node.id)
         if recorded == own { return true }
         guard let status = try? await runtime.report().get().status else { return false }
-        let waiting = shardsWithoutKeys(in: status, of: await presentCluster())
+        let waiting = shardsThatMayStartEmpty(in: status, of: await currentCluster())
         if predatesDirectoryID || waiting.isEmpty {
             try await table.setDirectory(own, of: node.id)
             return true
@@ -88,7 +88,7 @@ struct DirectoryClaim: Sendable {
 
     /// The node's shards that may still start empty. This excludes a shard created by a split, which waits for its keys instead, and a
     /// shard that has moved off the node since the node started.
-    private func shardsWithoutKeys(in status: StatusDocument, of present: ClusterDescription) -> [ShardDescription] {
+    private func shardsThatMayStartEmpty(in status: StatusDocument, of present: ClusterDescription) -> [ShardDescription] {
         let begun = status.shards.filter { $0.hasReplica && !Self.isOutsideGroup($0) && $0.rangeWaitMilliseconds == nil }
         let names = Set(begun.map(\.name))
         let kept = Set(present.shards.filter { present.nodes(of: $0).contains(node.id) }.map(\.name)).subtracting(names)

@@ -16,7 +16,7 @@ struct LeftoverReplicas {
     }
 
     /// The groups whose replicas should be removed now. Call this after the node has adopted the map.
-    mutating func due(with configuration: NodeConfiguration) -> Set<ShardID> {
+    mutating func shardsToRemove(with configuration: NodeConfiguration) -> Set<ShardID> {
         guard !candidates.isEmpty else { return [] }
         candidates.subtract(Self.groups(of: configuration))
         let cluster = configuration.cluster

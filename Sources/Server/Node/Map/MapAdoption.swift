@@ -9,7 +9,7 @@ package enum MapUpdate {
     /// The map is at its first epoch, which never overrides a node's cluster file. So the node only stores it.
     case store
     /// The node already has this epoch, and the `decree apply` that created it has finished.
-    case endChange
+    case markChangeFinished
     case ignore
 
     /// Decides what to do with `map`. `epoch` is the epoch of the node's copy, or 0 if it has none.
@@ -19,7 +19,7 @@ package enum MapUpdate {
         } else if map.epoch > epoch {
             self = .store
         } else if map.epoch == epoch, map.change == nil {
-            self = .endChange
+            self = .markChangeFinished
         } else {
             self = .ignore
         }

@@ -18,7 +18,7 @@ extension MapFollower {
             case .findMedianKey(let shard): return .encodedResult(try medianKey(of: shard))
             case .changeUsers(let request): return await users.reply(to: request)
             case .recordBackupRecoveryPoint(let age):
-                try await table.noteBackup(millisecondsAgo: UInt64(age))
+                try await table.recordBackupTime(millisecondsAgo: UInt64(age))
                 return .done
             case .restartAsSingleNodeCluster:
                 guard control != nil else {
@@ -28,8 +28,8 @@ extension MapFollower {
                 else {
                     throw .configuration("every shard has a leader: there is nothing to recover")
                 }
-                try await checkRestart()
-                end(.recover)
+                try await checkCanRestart()
+                requestStopOrRestart(.recover)
                 return .done
             case .readRecoveryReport:
                 guard let recovery = control?.recovery else {
@@ -53,13 +53,13 @@ extension MapFollower {
 
     private func reply(toMap verb: String?, _ arguments: [String]) async throws(ExitFailure) -> AdministrationReply {
         switch (verb, arguments.count) {
-        case (nil, 0): return .encodedResult(Array(JSONText.of(try await current()).utf8))
+        case (nil, 0): return .encodedResult(Array(JSONText.of(try await readCurrentMap()).utf8))
         case ("CHECK", 1): return .encodedResult(Array(try await effect(of: try ParsedFile(text: arguments[0])).rawValue.utf8))
         case ("SET", 2): try await set(try ClusterMap(json: arguments[1]), atEpoch: arguments[0])
-        case ("TAKE", 1): try await follow(try ClusterMap(json: arguments[0]))
-        case ("TAKE", 2): return try await take(try ClusterMap(json: arguments[0]), try ParsedFile(text: arguments[1]))
+        case ("TAKE", 1): try await applyMap(try ClusterMap(json: arguments[0]))
+        case ("TAKE", 2): return try await adoptMapAndFile(try ClusterMap(json: arguments[0]), try ParsedFile(text: arguments[1]))
         case ("FINISH", 1):
-            let former = try await current()
+            let former = try await readCurrentMap()
             guard String(former.epoch) == arguments[0] else { throw ClusterMap.conflict }
             if former.change != nil { try await replace(former, with: ClusterMap(epoch: former.epoch, rows: former.rows)) }
         case ("CLAIM", 0):
@@ -70,7 +70,7 @@ extension MapFollower {
         return .done
     }
 
-    private func current() async throws(ExitFailure) -> ClusterMap {
+    private func readCurrentMap() async throws(ExitFailure) -> ClusterMap {
         guard let map = try await table.read() else { throw .unavailable("the map has only just begun: try again") }
         return map
     }
@@ -82,15 +82,15 @@ extension MapFollower {
         return next
     }
 
-    private func effect(of file: ParsedFile) async throws(ExitFailure) -> FileEffect {
+    private func effect(of file: ParsedFile) async throws(ExitFailure) -> ClusterFileEffect {
         let next = try await checkedConfiguration(for: file)
-        if control != nil, started.needsRestart(for: next.cluster) { return .restart }
+        if control != nil, clusterAtStartup.needsRestart(for: next.cluster) { return .restart }
         return next.rows == configuration.rows ? .same : .live
     }
 
     private func set(_ map: ClusterMap, atEpoch expected: String) async throws(ExitFailure) {
         try await users.checkClientsAreAdmitted()
-        let former = try await current()
+        let former = try await readCurrentMap()
         // The answer to an earlier attempt may have been lost.
         if former.epoch == map.epoch, former.rows == map.rows { return }
         guard String(former.epoch) == expected, map.epoch > former.epoch else { throw ClusterMap.conflict }
@@ -107,7 +107,7 @@ extension MapFollower {
 
     /// Adopts a map, stores the cluster file that it was made from, and restarts the node if its settings changed. Failing to store the
     /// file is not fatal, since the node can start without it.
-    private func take(_ map: ClusterMap, _ file: ParsedFile) async throws(ExitFailure) -> AdministrationReply {
+    private func adoptMapAndFile(_ map: ClusterMap, _ file: ParsedFile) async throws(ExitFailure) -> AdministrationReply {
         guard map.epoch >= epoch else { throw ClusterMap.conflict }
         guard map.rows == file.rows, map.epoch > ClusterMap.firstEpoch else { throw .usage("this map was not made from this file") }
         var next = try await checkedConfiguration(for: file)

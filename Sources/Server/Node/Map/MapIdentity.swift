@@ -23,11 +23,11 @@ struct MapIdentity: Sendable {
     var stored: UInt64 { copy?.number ?? 0 }
 
     /// Adopts the map's identity, or proposes one if the map has none. Returns false if it must hear from more peers first.
-    func agree(among peers: [NodeID], _ runtime: NodeRuntimeHandle) async throws(ExitFailure) -> Bool {
+    func synchronizeWithMap(among peers: [NodeID], _ runtime: NodeRuntimeHandle) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)
         var recorded = try await table.identity()
-        if recorded == nil, let proposal = proposal(among: peers, heard: await runtime.mapIdentitiesOfPeers()) {
-            recorded = try await table.claimIdentity(hexadecimal(proposal))
+        if recorded == nil, let identityToPropose = identityToPropose(among: peers, heard: await runtime.mapIdentitiesOfPeers()) {
+            recorded = try await table.claimIdentity(hexadecimal(identityToPropose))
         }
         guard let recorded, let identity = UInt64(recorded, radix: 16) else { return false }
         if MapIdentityCopy.read(directory) != .known(identity) { try MapIdentityCopy.known(identity).write(directory) }
@@ -37,8 +37,8 @@ struct MapIdentity: Sendable {
 
     /// Returns the identity to propose, or nil to wait. A map that was bootstrapped again must get its former identity, or nodes that
     /// remember it would be refused. So a new node generates one only after it has heard from all peers.
-    private func proposal(among peers: [NodeID], heard: [NodeID: UInt64]) -> UInt64? {
-        guard copy != .awaitsNew else { return UInt64.random(in: 1 ... .max) }
+    private func identityToPropose(among peers: [NodeID], heard: [NodeID: UInt64]) -> UInt64? {
+        guard copy != .needsNewIdentity else { return UInt64.random(in: 1 ... .max) }
         if let known = ([stored] + peers.compactMap { heard[$0] }).first(where: { $0 != 0 }) { return known }
         return hadMap || peers.allSatisfy { heard[$0] != nil } ? UInt64.random(in: 1 ... .max) : nil
     }

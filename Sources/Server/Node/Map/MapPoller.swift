@@ -13,44 +13,46 @@ package struct MapPoller {
         case pause(TimeSpan, found: ClusterMap?)
     }
 
-    private let first: ClusterMap
-    private var known: ClusterMap?
+    private let initialMap: ClusterMap
+    private var knownMap: ClusterMap?
     /// The read in flight. Nil between polls, and during the write of the first map.
     private var read: MapRead?
 
     private static let interval: TimeSpan = .milliseconds(1_000)
     /// The shorter interval used until a map is found: a node that has just started may be behind, and a new cluster has no map yet.
-    private static let firstInterval: TimeSpan = .milliseconds(100)
+    private static let startupPollInterval: TimeSpan = .milliseconds(100)
 
-    package init(beginningWith first: ClusterMap) { self.first = first }
+    package init(beginningWith initialMap: ClusterMap) { self.initialMap = initialMap }
 
     /// Starts a poll. Once a map is known, polls ask the local replica first, which needs no network message.
-    package mutating func poll() -> Step { query(MapRead(known: known, isLocal: known != nil)) }
+    package mutating func poll() -> Step { query(MapRead(knownMap: knownMap, isLocal: knownMap != nil)) }
 
-    /// Handles the reply to an `execute` step. `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has
+    /// Handles the reply to an `execute` step. `recordBackupTime` gets the time of the last backup, in milliseconds since 1970, if the reply has
     /// it. `peerEpoch` is the highest map epoch that any peer runs with.
-    package mutating func received(_ reply: ServiceReply, peerEpoch: Int, noteBackup: (UInt64) -> Void) -> Step {
-        guard var current = exchange(&read, with: nil) else { return end((try? MapRows.isReplaced(reply)) == true ? newest : nil) }
-        switch try? current.received(reply, noteBackup: noteBackup) {
+    package mutating func received(_ reply: ServiceReply, peerEpoch: Int, recordBackupTime: (UInt64) -> Void) -> Step {
+        guard var current = exchange(&read, with: nil) else {
+            return finishPoll((try? MapRows.didSwapSucceed(reply)) == true ? newestMap : nil)
+        }
+        switch try? current.received(reply, recordBackupTime: recordBackupTime) {
         case .needsQuery?: return query(current)
-        case .done(let map?)?: return end(map)
-        case _ where current.isLocal: return query(MapRead(known: known, isLocal: false))
+        case .done(let map?)?: return finishPoll(map)
+        case _ where current.isLocal: return query(MapRead(knownMap: knownMap, isLocal: false))
         // A group that was bootstrapped again is also empty. The node with the newest copy must fill it, or the cluster loses its splits.
-        case .done(nil)? where peerEpoch > newest.epoch: return end(nil)
-        case .done(nil)?: return .execute(MapRows.replacement(of: nil, with: newest), isLocal: false)
-        case nil: return end(nil)
+        case .done(nil)? where peerEpoch > newestMap.epoch: return finishPoll(nil)
+        case .done(nil)?: return .execute(MapRows.compareAndSwapCommand(of: nil, with: newestMap), isLocal: false)
+        case nil: return finishPoll(nil)
         }
     }
 
-    private var newest: ClusterMap { if let known, known.epoch > first.epoch { known } else { first } }
+    private var newestMap: ClusterMap { if let knownMap, knownMap.epoch > initialMap.epoch { knownMap } else { initialMap } }
 
     private mutating func query(_ next: MapRead) -> Step {
         read = next
         return .execute(next.command, isLocal: next.isLocal)
     }
 
-    private mutating func end(_ map: ClusterMap?) -> Step {
-        known = map ?? known
-        return .pause(known == nil ? Self.firstInterval : Self.interval, found: map)
+    private mutating func finishPoll(_ map: ClusterMap?) -> Step {
+        knownMap = map ?? knownMap
+        return .pause(knownMap == nil ? Self.startupPollInterval : Self.interval, found: map)
     }
 }

@@ -22,27 +22,27 @@ struct MapRead {
     }
 
     let isLocal: Bool
-    private let known: ClusterMap?
+    private let knownMap: ClusterMap?
     private var phase: Phase = .head
     private var keys: [String] = [MapRows.epochKey, MapRows.changeKey, MapRows.backupKey]
 
-    /// Starts a read. If the map still has the epoch of `known`, its rows are not read again.
-    init(known: ClusterMap?, isLocal: Bool) {
-        self.known = known
+    /// Starts a read. If the map still has the epoch of `knownMap`, its rows are not read again.
+    init(knownMap: ClusterMap?, isLocal: Bool) {
+        self.knownMap = knownMap
         self.isLocal = isLocal
     }
 
     var command: Command { MapRows.query(keys) }
 
-    /// Handles the reply to `command`. If it has the last backup's time, `noteBackup` gets that, in milliseconds since 1970.
-    mutating func received(_ reply: ServiceReply, noteBackup: (UInt64) -> Void) throws(ExitFailure) -> Progress {
+    /// Handles the reply to `command`. If it has the last backup's time, `recordBackupTime` gets that, in milliseconds since 1970.
+    mutating func received(_ reply: ServiceReply, recordBackupTime: (UInt64) -> Void) throws(ExitFailure) -> Progress {
         var values = try MapRows.values(of: keys, in: reply)
         switch phase {
         case .head:
-            if let time = values[MapRows.backupKey].flatMap({ UInt64($0) }) { noteBackup(time) }
+            if let time = values[MapRows.backupKey].flatMap({ UInt64($0) }) { recordBackupTime(time) }
             guard let epoch = values[MapRows.epochKey].flatMap({ Int($0) }) else { return .done(nil) }
-            if let known, known.epoch == epoch {
-                return .done(ClusterMap(epoch: epoch, rows: known.rows, change: values[MapRows.changeKey]))
+            if let knownMap, knownMap.epoch == epoch {
+                return .done(ClusterMap(epoch: epoch, rows: knownMap.rows, change: values[MapRows.changeKey]))
             }
             phase = .lists(Head(epoch: epoch, values: values))
             keys = ClusterRows.lists

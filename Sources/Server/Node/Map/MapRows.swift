@@ -25,7 +25,7 @@ enum MapRows {
     }
 
     /// A compare-and-swap that changes nothing unless the map is still at the epoch of `former`.
-    static func replacement(of former: ClusterMap?, with next: ClusterMap) -> Command {
+    static func compareAndSwapCommand(of former: ClusterMap?, with next: ClusterMap) -> Command {
         let before = former?.values ?? [:]
         let after = next.values
         let commands: [Command] = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }.sorted().map { name in
@@ -37,8 +37,8 @@ enum MapRows {
         return .mutation(.transaction(Transaction(conditions: [], expected: [epoch], commands: commands)))
     }
 
-    /// Decodes the reply to a `replacement`: whether the swap succeeded.
-    static func isReplaced(_ reply: ServiceReply) throws(ExitFailure) -> Bool {
+    /// Decodes the reply to a `compareAndSwapCommand`: whether the swap succeeded.
+    static func didSwapSucceed(_ reply: ServiceReply) throws(ExitFailure) -> Bool {
         guard case .outcome(.transaction(let outcomes)) = reply else { throw failure(reply) }
         return outcomes != nil
     }

@@ -21,25 +21,25 @@ struct MapTable: Sendable {
 
     /// Reads the map. Returns nil while its table is empty.
     func read() async throws(ExitFailure) -> ClusterMap? {
-        var read = MapRead(known: nil, isLocal: false)
+        var read = MapRead(knownMap: nil, isLocal: false)
         while true {
             let reply = await runtime.execute(.map(read.command, isLocal: read.isLocal))
-            if case .done(let map) = try read.received(reply, noteBackup: runtime.facts.noteBackup) { return map }
+            if case .done(let map) = try read.received(reply, recordBackupTime: runtime.sharedInfo.recordBackupTime) { return map }
         }
     }
 
     /// A compare-and-swap. Returns false, and changes nothing, unless the map is still at the epoch of `former`.
     func replace(_ former: ClusterMap?, with next: ClusterMap) async throws(ExitFailure) -> Bool {
-        try MapRows.isReplaced(await runtime.execute(.map(MapRows.replacement(of: former, with: next), isLocal: false)))
+        try MapRows.didSwapSucceed(await runtime.execute(.map(MapRows.compareAndSwapCommand(of: former, with: next), isLocal: false)))
     }
 
     /// Records the time of a backup, if the recorded one is older or came from a wrong clock. Other nodes see it at their next poll.
-    func noteBackup(millisecondsAgo age: UInt64) async throws(ExitFailure) {
-        guard age < runtime.facts.backupAge?.milliseconds ?? .max else { return }
+    func recordBackupTime(millisecondsAgo age: UInt64) async throws(ExitFailure) {
+        guard age < runtime.sharedInfo.backupAge?.milliseconds ?? .max else { return }
         let now = WallClock.microseconds() / 1000
         let time = now - min(age, now)
         try await set(MapRows.backupKey, to: String(time))
-        runtime.facts.noteBackup(until: time)
+        runtime.sharedInfo.recordBackupTime(until: time)
     }
 
     func directory(of node: NodeID) async throws(ExitFailure) -> String? {
@@ -48,15 +48,15 @@ struct MapTable: Sendable {
 
     /// Records `id` as the node's directory, unless the map already has one. Returns the recorded ID.
     func claimDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) -> String {
-        try await claim(MapRows.directoryKey(of: node), for: id)
+        try await setIfAbsent(MapRows.directoryKey(of: node), for: id)
     }
 
     func identity() async throws(ExitFailure) -> String? { try await values(of: [Self.identityKey], isLocal: false).values.first }
 
     /// Records the `MapIdentity`, unless the map already has one. Returns the recorded one.
-    func claimIdentity(_ identity: String) async throws(ExitFailure) -> String { try await claim(Self.identityKey, for: identity) }
+    func claimIdentity(_ identity: String) async throws(ExitFailure) -> String { try await setIfAbsent(Self.identityKey, for: identity) }
 
-    private func claim(_ key: String, for value: String) async throws(ExitFailure) -> String {
+    private func setIfAbsent(_ key: String, for value: String) async throws(ExitFailure) -> String {
         if case .success(true) = await replace(row: key, nil, with: value) { return value }
         guard let recorded = try await values(of: [key], isLocal: false).values.first else {
             throw .unavailable("the map did not record its row \(key)")
@@ -66,7 +66,7 @@ struct MapTable: Sendable {
 
     func setDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) { try await set(MapRows.directoryKey(of: node), to: id) }
 
-    /// Reads the rows that hold the `UserChanges` and the `ClusterProtection`.
+    /// Reads the rows that hold the `ACLUserChanges` and the `ClusterProtection`.
     func access(isLocal: Bool) async throws(ExitFailure) -> (users: String?, protection: String?) {
         let values = try await values(of: [Self.usersKey, Self.protectionKey], isLocal: isLocal)
         return (values[Self.usersKey], values[Self.protectionKey])
@@ -95,16 +95,17 @@ struct MapTable: Sendable {
     }
 
     /// Polls the map once a second and passes it to the callback, until the task is cancelled. Writes `first` if the map's table is empty.
-    func watch(beginningWith first: ClusterMap, found: @Sendable (ClusterMap) -> Void) async {
+    func watch(beginningWith first: ClusterMap, mapPolled: @Sendable (ClusterMap) -> Void) async {
         var poller = MapPoller(beginningWith: first)
         var step = poller.poll()
         while true {
             switch step {
             case .execute(let command, let isLocal):
                 let reply = await runtime.execute(.map(command, isLocal: isLocal))
-                step = poller.received(reply, peerEpoch: await runtime.newestMapEpochOfPeers(), noteBackup: runtime.facts.noteBackup)
+                step = poller.received(
+                    reply, peerEpoch: await runtime.newestMapEpochOfPeers(), recordBackupTime: runtime.sharedInfo.recordBackupTime)
             case .pause(let span, let map):
-                if let map { found(map) }
+                if let map { mapPolled(map) }
                 do { try await Task.sleep(for: .nanoseconds(span.nanoseconds)) } catch { return }
                 step = poller.poll()
             }

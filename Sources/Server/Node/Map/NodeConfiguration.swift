@@ -21,7 +21,7 @@ struct NodeConfiguration: Sendable {
         cluster = file.cluster
         if let copy, copy.map.epoch > ClusterMap.firstEpoch {
             rows = copy.map.rows.applyingEdits(from: copy.file, to: file.rows)
-            cluster = try rows.cluster(source: "\(MapCopy.path(directory)) with the edits of \(path)").withAccess(of: file.cluster)
+            cluster = try rows.cluster(source: "\(MapCopy.path(directory)) with the edits of \(path)").withAccessSettings(of: file.cluster)
         }
         node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
         try checkRemovals(in: cluster)
@@ -52,7 +52,7 @@ struct NodeConfiguration: Sendable {
 
     /// Returns a message if `map` has a split or merge that this node's configuration lacks. That can happen in a restored cluster, which
     /// starts at the map's first epoch: nodes store that epoch, but do not adopt it.
-    func missingMove(of map: ClusterMap) -> String? {
+    func missingSplitOrMergeMessage(of map: ClusterMap) -> String? {
         guard rows != map.rows, let agreed = try? map.rows.cluster(source: "the map") else { return nil }
         let own = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
         let missing = (agreed.shards + agreed.removedShards).first { shard in
@@ -66,7 +66,7 @@ struct NodeConfiguration: Sendable {
     }
 
     /// The cluster file as `DECREE CONFIG` shows it.
-    var text: String { file.publicText(with: rows) }
+    var text: String { file.redactedText(with: rows) }
 
     /// The map that this node writes into an empty map table. If the cluster's map was lost, this is the node's copy.
     var firstMap: ClusterMap {
@@ -78,7 +78,7 @@ struct NodeConfiguration: Sendable {
         var next = self
         next.rows = rows
         next.file = (try? ParsedFile(path: path)) ?? file
-        next.cluster = try rows.cluster(source: "the map").withAccess(of: next.file.cluster)
+        next.cluster = try rows.cluster(source: "the map").withAccessSettings(of: next.file.cluster)
         next.node = try MapAdoption.check(from: cluster, to: next.cluster, at: node)
         if let socket = next.node.socket, socket.path != node.socket?.path, let problem = PortCheck.problem(with: socket) {
             throw .configuration(problem)
@@ -102,7 +102,7 @@ struct NodeConfiguration: Sendable {
         // A client must not choose the users, or which local files the node reads. Compare with the file on disk, since its users may have
         // changed after the start.
         let own = try ParsedFile(path: path)
-        if own.hasAccess(of: sent) { return next }
+        if own.hasSameAccessSettings(of: sent) { return next }
         let lacksUsers = own.cluster.users != nil && sent.cluster.users == nil
         guard lacksUsers || (own.cluster.encryption != nil && sent.cluster.encryption == nil) else {
             throw .configuration("tls and users change only on the node's own machine: put the new file at \(path) there, and try again")

@@ -9,7 +9,7 @@ struct NodeProtection {
         "this node's files let everybody in, but its cluster is protected: give it the other nodes' users, or restart it with their tls"
 
     let node: String
-    private let records: Protections
+    private let markers: ProtectionMarkers
     private let log: Logger
     private(set) var isProtected: Bool = false
     /// Whether the node is about to restart with `clients: certified`. Until then it must admit `decree apply`, which requests the restart.
@@ -21,20 +21,22 @@ struct NodeProtection {
     /// Whether the cluster's protection is in force, as last read from the map.
     private var isInForce: Bool
 
-    init(node: String, isAlone: Bool, records: Protections, log: Logger) {
+    init(node: String, isAlone: Bool, markers: ProtectionMarkers, log: Logger) {
         self.isAlone = isAlone
         self.node = node
-        self.records = records
+        self.markers = markers
         self.log = log
-        wasProtected = records.has(.nodeProtection)
-        isInForce = records.has(.clusterProtection)
+        wasProtected = markers.has(.nodeProtection)
+        isInForce = markers.has(.clusterProtection)
     }
 
     /// Whether the node must refuse all clients. `users` include the changes made with `ACL SETUSER`, which may have set a password.
-    func locksOut(_ users: Users) -> Bool { isInForce && !isProtected && !awaitsRestart && !(isAlone && wasProtected) && !users.needsLogin }
+    func mustRefuseAllClients(_ users: Users) -> Bool {
+        isInForce && !isProtected && !awaitsRestart && !(isAlone && wasProtected) && !users.needsLogin
+    }
 
     /// The users that the gateway gets in place of `users`.
-    func admitted(_ users: Users) -> Users { locksOut(users) ? .lockedOut(because: Self.lockOutReason) : users }
+    func effectiveUsers(_ users: Users) -> Users { mustRefuseAllClients(users) ? .lockedOut(because: Self.lockOutReason) : users }
 
     mutating func use(isProtected: Bool) {
         self.isProtected = isProtected
@@ -50,7 +52,7 @@ struct NodeProtection {
 
     /// Returns `found`, updated with this node's state. `all` lists the names of the cluster's nodes.
     func updating(_ found: ClusterProtection, of all: [String]) -> ClusterProtection {
-        isProtected ? found.adding(node, of: all) : wasProtected ? found.releasing(node, of: all) : found
+        isProtected ? found.adding(node, of: all) : wasProtected ? found.markingUnprotected(node, of: all) : found
     }
 
     /// Whether `follow` would change nothing.
@@ -65,7 +67,7 @@ struct NodeProtection {
         record(.nodeProtection, wasProtected)
     }
 
-    private func record(_ kind: Protections.Kind, _ isInForce: Bool) {
-        do { try records.record(kind, isInForce: isInForce) } catch { log.error("\(Protections.recordFailureText): \(error)") }
+    private func record(_ kind: ProtectionMarkers.Kind, _ isInForce: Bool) {
+        do { try markers.record(kind, isInForce: isInForce) } catch { log.error("\(ProtectionMarkers.markerWriteFailureText): \(error)") }
     }
 }

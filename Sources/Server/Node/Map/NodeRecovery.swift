@@ -14,10 +14,10 @@ package struct NodeRecovery {
     private let configuration: NodeConfiguration
 
     /// The name prefix of the directory that keeps the files from before a recovery.
-    static let formerPrefix: String = "before-recovery."
+    static let oldFilesFolderPrefix: String = "before-recovery."
     /// How far a recovery advances the epoch. The lost nodes may have seen later epochs, and would ignore their removal in an earlier one.
     static let recoveryEpochIncrement: Int = 1000
-    private static let (unfinished, decided): (String, String) = ("recovery.part", ReplicaPaths.readyRecoveryFolder)
+    private static let (unfinishedFolder, committedFolder): (String, String) = ("recovery.part", ReplicaPaths.committedRecoveryFolder)
 
     init(configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {
         configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
@@ -26,24 +26,24 @@ package struct NodeRecovery {
     /// Builds the new directory and commits the recovery. A failure leaves the directory unchanged.
     func prepare(_ restore: Restore) throws(ExitFailure) -> [String] {
         let directory = configuration.directory
-        let rows = rowsWithoutOthers
-        let work = "\(directory)/\(Self.unfinished)"
+        let rows = singleNodeRows
+        let work = "\(directory)/\(Self.unfinishedFolder)"
         let map = ClusterDescription.mapName
         try? FileManager.default.removeItem(atPath: work)
         defer { try? FileManager.default.removeItem(atPath: work) }
-        try Self.make(work)
+        try Self.makeDirectory(work)
         let lines = try restore(directory, try ParsedFile(text: rows.text), configuration.node.name, "\(work)/new")
-        try Self.make("\(work)/new/\(map)")
-        try Self.make("\(work)/former")
+        try Self.makeDirectory("\(work)/new/\(map)")
+        try Self.makeDirectory("\(work)/former")
         let epoch = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.recoveryEpochIncrement
         // Leave the node's cluster file unchanged: it lists the nodes with which the cluster can grow again.
         try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows, isRecovered: true).write("\(work)/new")
         try Self.sync("\(work)/new/\(map)")
-        try Self.move(work, to: "\(directory)/\(Self.decided)")
+        try Self.move(work, to: "\(directory)/\(Self.committedFolder)")
         return lines
     }
 
-    private var rowsWithoutOthers: ClusterRows {
+    private var singleNodeRows: ClusterRows {
         var rows = configuration.rows
         for node in configuration.cluster.nodes where node.id != configuration.node.id { rows.set("nodes/\(node.name)", to: "removed") }
         rows.change(node: configuration.node.name, isDrained: false)
@@ -56,7 +56,7 @@ package struct NodeRecovery {
 
     /// Swaps in the new files if a recovery was committed. Returns the directory that now holds the previous ones.
     static func finish(in directory: String) throws(ExitFailure) -> String? {
-        let ready = "\(directory)/\(decided)"
+        let ready = "\(directory)/\(committedFolder)"
         guard ReplicaPaths.hasUnfinishedRecovery(directory) else { return nil }
         let lock: NodeDirectoryLock
         do { lock = try NodeDirectoryLock(directory: directory) } catch { throw ExitFailure(error) }
@@ -70,14 +70,16 @@ package struct NodeRecovery {
             try move("\(ready)/new/\(name)", to: "\(directory)/\(name)")
         }
         // Move quarantined replicas out too, since their slots can't be compared with those of the new groups.
-        for path in ReplicaPaths.setAside(in: directory) { try move(path, to: "\(ready)/former/\((path as NSString).lastPathComponent)") }
-        let former = "\(directory)/\(formerPrefix)\(WallClock.microseconds() / 1000)"
+        for path in ReplicaPaths.quarantinedFolders(in: directory) {
+            try move(path, to: "\(ready)/former/\((path as NSString).lastPathComponent)")
+        }
+        let former = "\(directory)/\(oldFilesFolderPrefix)\(WallClock.microseconds() / 1000)"
         if FileLookup.mayExist("\(ready)/former") { try move("\(ready)/former", to: former) }
         try? FileManager.default.removeItem(atPath: ready)
         return former
     }
 
-    private static func make(_ path: String) throws(ExitFailure) {
+    private static func makeDirectory(_ path: String) throws(ExitFailure) {
         do { try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(path) } catch { throw ExitFailure(error) }
     }
 

@@ -17,11 +17,11 @@ actor NodeUsers {
     private let version: UsersVersion
     private let runtime: NodeRuntimeHandle
     private var passwordGuard: PasswordGuard
-    private let protections: Protections
+    private let protections: ProtectionMarkers
     private var protection: NodeProtection
     private let log: Logger
     private var files: Users
-    private var changes: UserChanges
+    private var changes: ACLUserChanges
     /// Whether the node does not know the map's users yet. The gateway waits meanwhile.
     private var isNew: Bool
     /// Whether the node has only its cluster file, which may name removed shards. The gateway waits for this too.
@@ -29,27 +29,27 @@ actor NodeUsers {
     /// Whether the gateway waits for the map, up to `protectionWaitMax`, because the cluster may have gained users while this open node was
     /// down.
     private var awaitsProtection: Bool
-    private var lacksCopy: Bool
+    private var lacksLocalCopy: Bool
     private var wasLockedOut: Bool = false
     /// Whether the files require client certificates, but the node started without that requirement.
-    private(set) var awaitsCertificates: Bool = false
+    private(set) var needsRestartForCertificates: Bool = false
 
-    static let awaitedCertificatesText: String = "clients need no certificate until this node restarts: restart it, or run decree apply"
+    static let restartForCertificatesText: String = "clients need no certificate until this node restarts: restart it, or run decree apply"
     /// Limit on compare-and-swap attempts, which can lose to other nodes' requests.
     private static let attemptsMax: Int = 20
     /// How long a node without a password waits for the map. After that it serves without it.
     private static let protectionWaitMax: Duration = .seconds(1)
 
     init(
-        files: Users, changes: UserChanges, isNew: Bool, awaitsShards: Bool, awaitsProtection: Bool, directory: String,
+        files: Users, changes: ACLUserChanges, isNew: Bool, awaitsShards: Bool, awaitsProtection: Bool, directory: String,
         passwordGuard: PasswordGuard, protection: NodeProtection, _ runtime: NodeRuntimeHandle, log: Logger
     ) {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
         version = UsersVersion(in: directory)
-        protections = Protections(directory: directory)
-        lacksCopy = !FileLookup.mayExist(path)
+        protections = ProtectionMarkers(directory: directory)
+        lacksLocalCopy = !FileLookup.mayExist(path)
         self.runtime = runtime
         self.passwordGuard = passwordGuard
         self.log = log
@@ -66,42 +66,42 @@ actor NodeUsers {
 
     /// Reads the node's copy of the ACL changes, or else those in its replica of the map. Returns nil if there is no copy and the replica
     /// can't be read; the replica reports that error itself.
-    static func copy(in directory: String) throws(ExitFailure) -> UserChanges? {
-        guard FileLookup.mayExist(path(directory)) else { return try? replicated(in: directory) }
+    static func copy(in directory: String) throws(ExitFailure) -> ACLUserChanges? {
+        guard FileLookup.mayExist(path(directory)) else { return try? readChangesFromMapReplica(in: directory) }
         guard FileManager.default.contents(atPath: path(directory)) != nil else { throw OutputFile.failure("read", path(directory)) }
-        guard let text = try? FileText.read(path(directory)), CheckedJSON.isIntact(text.utf8), let copy = decoded(text) else {
+        guard let text = try? FileText.read(path(directory)), ChecksummedJSON.isIntact(text.utf8), let copy = decoded(text) else {
             throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or rename it")
         }
         return copy
     }
 
     /// Reads the ACL changes from the node's replica of the map. The copy may have been lost, and the files alone may admit everybody.
-    private static func replicated(in directory: String) throws -> UserChanges {
+    private static func readChangesFromMapReplica(in directory: String) throws -> ACLUserChanges {
         let folder = "\(directory)/\(ReplicaPaths.mapFolder)"
-        guard ReplicaPaths.isReplica(folder) else { return UserChanges() }
+        guard ReplicaPaths.isReplica(folder) else { return ACLUserChanges() }
         let replica = try StoredReplica(directory: folder)
         var texts = try StoredACLUsers.json(inClusterMapTable: replica.tablePath).map { [$0] } ?? []
         try replica.log.forEachEntryBatch(after: try replica.table().appliedUpTo) { texts += StoredACLUsers.jsonWriteAttempts(in: $0) }
-        return texts.compactMap(decoded).reduce(UserChanges()) { $1.version > $0.version ? $1 : $0 }
+        return texts.compactMap(decoded).reduce(ACLUserChanges()) { $1.version > $0.version ? $1 : $0 }
     }
 
     /// Gives the current users to the gateway. They are queued on the event loop before another call can change them, so the newest win.
-    private func useCurrent() async {
+    private func pushUsersToGateway() async {
         guard !isNew else { return }
         let isLockedOut = isLockedOut
         if isLockedOut, !wasLockedOut { log.error("refuses all clients, since \(NodeProtection.lockOutReason)") }
         wasLockedOut = isLockedOut
-        try? await runtime.use(protection.admitted(changes.applied(to: files)), endsWait: !awaitsShards && !awaitsProtection)?.get()
+        try? await runtime.use(protection.effectiveUsers(changes.applied(to: files)), endsWait: !awaitsShards && !awaitsProtection)?.get()
     }
 
-    private var isLockedOut: Bool { protection.locksOut(changes.applied(to: files)) }
+    private var isLockedOut: Bool { protection.mustRefuseAllClients(changes.applied(to: files)) }
 
-    func shardsAreKnown() async { if exchange(&awaitsShards, with: false) { await useCurrent() } }
+    func shardsBecameKnown() async { if exchange(&awaitsShards, with: false) { await pushUsersToGateway() } }
 
     /// Polls the map once a second, until the task is cancelled. A notice from the node that made a change usually arrives sooner.
     func watch() async {
-        async let _: Void = limitWaitForProtection()
-        await useCurrent()
+        async let _: Void = endProtectionWaitAfterTimeout()
+        await pushUsersToGateway()
         var hasRead = false
         repeat {
             if hasRead, await refresh(isLocal: true) { continue }
@@ -109,9 +109,9 @@ actor NodeUsers {
         } while (try? await Task.sleep(for: .milliseconds(hasRead ? 1000 : 20))) != nil
     }
 
-    private func limitWaitForProtection() async {
+    private func endProtectionWaitAfterTimeout() async {
         guard (try? await Task.sleep(for: Self.protectionWaitMax)) != nil, exchange(&awaitsProtection, with: false) else { return }
-        await useCurrent()
+        await pushUsersToGateway()
     }
 
     /// Syncs the users and the protection with the map. Returns false if the map has to be read again.
@@ -124,30 +124,30 @@ actor NodeUsers {
             guard case .success = await table.replace(row: MapTable.usersKey, nil, with: JSONText.of(changes)) else { return false }
         }
         // Update the file rules on which the changes are based. If this write fails, the next poll tries again.
-        if let stored, let running = await runningMajority(), Self.decoded(stored) == changes,
+        if let stored, let running = await liveNodesIfMajority(), Self.decoded(stored) == changes,
             let next = changes.updatingBases(from: files, at: protection.node, of: running).map(JSONText.of),
             case .success(true) = await table.replace(row: MapTable.usersKey, stored, with: next)
         {
             await applyStoredChanges(next)
         }
-        guard await agree(onProtection: protectionRow, isLocal: isLocal) else { return false }
+        guard await reconcile(onProtection: protectionRow, isLocal: isLocal) else { return false }
         guard isNew || awaitsProtection || isLockedOut != wasLockedOut else { return true }
         isNew = false
         awaitsProtection = false
-        await useCurrent()
+        await pushUsersToGateway()
         return true
     }
 
     /// The names of this node and of the peers that it hears from. Nil unless they are a majority.
-    private func runningMajority() async -> [String]? {
-        let heard = await runtime.heardPeers()
+    private func liveNodesIfMajority() async -> [String]? {
+        let heard = await runtime.recentlyHeardPeers()
         let all = passwordGuard.cluster.nodes
         let running = all.filter { $0.name == protection.node || heard.contains($0.id) }
         return 2 * running.count > all.count ? running.map(\.name) : nil
     }
 
     /// Writes this node's state into the map's row, and adopts the result. Returns false if the row must be read again.
-    private func agree(onProtection row: String?, isLocal: Bool) async -> Bool {
+    private func reconcile(onProtection row: String?, isLocal: Bool) async -> Bool {
         let found = protection.decoded(row)
         let next = protection.updating(found, of: passwordGuard.cluster.nodes.map(\.name))
         // A local replica may be behind, so only the leader's row changes anything.
@@ -164,7 +164,7 @@ actor NodeUsers {
         case .success(true):
             // The files may have changed during the write.
             if protection.isProtected == wasProtected { protection.follow(next) }
-            await runtime.tellPeers(.users)
+            await runtime.notifyPeers(.users)
             return true
         }
     }
@@ -202,9 +202,9 @@ actor NodeUsers {
     }
 
     /// Records whether the cluster file requires client certificates, even if its users are refused afterwards.
-    func noteClusterFile(needsClientCertificates: Bool) {
-        awaitsCertificates = needsClientCertificates && !passwordGuard.cluster.needsClientCertificates
-        if awaitsCertificates { log.warning("\(Self.awaitedCertificatesText)") }
+    func recordCertificateRequirement(needsClientCertificates: Bool) {
+        needsRestartForCertificates = needsClientCertificates && !passwordGuard.cluster.needsClientCertificates
+        if needsRestartForCertificates { log.warning("\(Self.restartForCertificatesText)") }
     }
 
     /// - Parameter needsClientCertificates: the files' setting. It takes effect at the next restart, which `decree apply` must be able to
@@ -214,11 +214,11 @@ actor NodeUsers {
         // The node requires no certificate until it restarts, so this setting must not end a lock-out.
         protection.awaitsRestart = needsClientCertificates && !isLockedOut
         self.files = files
-        protection.use(isProtected: !files.isOpen || passwordGuard.cluster.needsClientCertificates)
-        do { try protections.record(files: files) } catch { log.error("\(Protections.recordFailureText): \(error)") }
-        await useCurrent()
+        protection.use(isProtected: !files.allowsAnonymousFullAccess || passwordGuard.cluster.needsClientCertificates)
+        do { try protections.record(files: files) } catch { log.error("\(ProtectionMarkers.markerWriteFailureText): \(error)") }
+        await pushUsersToGateway()
         log.notice("the users have been read again")
-        if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.lockOutText)") }
+        if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.noUserCanLogInWarning)") }
         guard !changes.changedUserNames.isEmpty else { return }
         let names = changes.changedUserNames.prefix(8).joined(separator: ", ")
         log.warning("what ACL SETUSER or DELUSER has changed overrides the files for \(names), until ACL LOAD")
@@ -226,20 +226,20 @@ actor NodeUsers {
 
     /// Applies and stores the map's ACL changes, unless they are not newer than the node's copy.
     private func applyStoredChanges(_ stored: String) async {
-        guard let next = Self.decoded(stored), next.version > changes.version || lacksCopy else { return }
-        lacksCopy = false
+        guard let next = Self.decoded(stored), next.version > changes.version || lacksLocalCopy else { return }
+        lacksLocalCopy = false
         changes = next
         log.notice("the users have been changed by an ACL command")
         do throws(ExitFailure) {
             let file = try OutputFile(path, mode: 0o600)
-            try file.write(Array(CheckedJSON.adding(to: stored).utf8))
+            try file.write(Array(ChecksummedJSON.adding(to: stored).utf8))
             try file.finish()
             try version.record(next.version)
         } catch { log.error("after a restart this node would use outdated users until it reads the map: \(error)") }
-        await useCurrent()
+        await pushUsersToGateway()
     }
 
-    private static func decoded(_ text: String) -> UserChanges? { try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) }
+    private static func decoded(_ text: String) -> ACLUserChanges? { try? JSONDecoder().decode(ACLUserChanges.self, from: Data(text.utf8)) }
 
     /// Handles a request to change the users. A nil request only reads the map again.
     func reply(to request: UsersRequest?) async -> AdministrationReply {
@@ -266,7 +266,7 @@ actor NodeUsers {
             case .success(false): continue
             case .success(true):
                 await applyStoredChanges(text)
-                await runtime.tellPeers(.users)
+                await runtime.notifyPeers(.users)
                 if case .integer(let count) = reply { return .integerResult(Int(count)) }
                 return .done
             }

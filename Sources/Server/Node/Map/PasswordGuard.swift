@@ -6,16 +6,18 @@ package import DecreeSharding
 package struct PasswordGuard: Sendable {
     /// The cluster that the node currently runs with. It may have gained non-loopback addresses since the start.
     var cluster: ClusterDescription
-    let login: LoginRule
+    let login: PasswordPolicy
 
-    package init(_ cluster: ClusterDescription, login: LoginRule) {
+    package init(_ cluster: ClusterDescription, login: PasswordPolicy) {
         self.cluster = cluster
         self.login = login
     }
 
     /// Why the cluster must not run with these files, or nil if it may. `users` is `files` plus the changes made with `ACL SETUSER`.
     package func refusal(ofRunningWith files: Users, users: Users) -> String? {
-        guard login != .mayBeOpen, files.hasNoConfiguredUsers, !users.needsLogin, let address = cluster.exposedAddress else { return nil }
+        guard login != .allowsNoPassword, files.hasNoConfiguredUsers, !users.needsLogin, let address = cluster.exposedAddress else {
+            return nil
+        }
         return "the cluster file has no users, so everybody who reaches \(address) could read and write: add 'users: |', and below it "
             + "'user default on password-env=DECREE_PASSWORD ~* &* +@all'. To allow open access, write nopass in place of the password"
     }
@@ -26,10 +28,10 @@ package struct PasswordGuard: Sendable {
 
     /// The error for `ACL LOAD`, or nil if the files' users may replace the current ones. May do DNS lookups.
     package func refusal(ofLoading files: Users, over current: Users) -> String? {
-        guard opens(files, over: current) else {
+        guard dropsPassword(files, over: current) else {
             return current.needsLogin ? refusal(ofRunningWith: files, users: files).map { "ERR \($0)" } : nil
         }
-        let exposed = cluster.nodes.map { $0.listening(for: $0.client) }.first { !PortCheck.isLoopback($0) }
+        let exposed = cluster.nodes.map { $0.listenAddress(for: $0.client) }.first { !PortCheck.isLoopback($0) }
         return exposed.map {
             "ERR everybody who reaches \($0) could read and write after ACL LOAD: give the user default a password in the files or by "
                 + "DECREE_PASSWORD, or allow that first with ACL SETUSER default on nopass"
@@ -39,14 +41,14 @@ package struct PasswordGuard: Sendable {
     /// Why the node refuses changed files that would give it the users `next`, or nil if it accepts them. This also applies on loopback,
     /// since the same files may be about to give the node other addresses.
     package func refusal(ofChangeTo next: Users, from current: Users) -> String? {
-        guard opens(next, over: current) else { return nil }
+        guard dropsPassword(next, over: current) else { return nil }
         return "the node's files have lost its password, so everybody could read and write: add 'users: |' and below it "
             + "'user default on password-env=DECREE_PASSWORD ~* &* +@all' to each cluster file, or start the node with --no-password"
     }
 
     /// Whether `next` would drop a single node's password. Unlike a node with a cluster file, a single node needs `--no-password` for that,
     /// even if its files say `nopass`.
-    private func opens(_ next: Users, over current: Users) -> Bool {
-        login == .keepsPassword && current.needsLogin && !next.needsLogin && !cluster.needsClientCertificates
+    private func dropsPassword(_ next: Users, over current: Users) -> Bool {
+        login == .requiresPassword && current.needsLogin && !next.needsLogin && !cluster.needsClientCertificates
     }
 }

@@ -16,7 +16,7 @@ struct SecondCluster {
     /// Returns nil if the caller proves nothing: it may be about to be added, or was left behind on purpose. `ledgers` are this node's.
     init?(shownBy caller: UnknownCaller, _ configuration: NodeConfiguration, ledgers: [LedgerState]) {
         let wasMember = ledgers.contains { $0.configurations.contains { $0.configuration.member(caller.node) != nil } }
-        guard !wasMember, !Self.has(caller.node, configuration.rows) else { return nil }
+        guard !wasMember, !Self.isKnownNode(caller.node, configuration.rows) else { return nil }
         let isAlone = configuration.cluster.nodes.count == 1
         if caller.cluster != 0, caller.cluster == caller.ownCluster {
             // A cluster can't grow without its only node, but can without one of several. So a single node's directory must be an old copy.
@@ -43,7 +43,7 @@ struct SecondCluster {
     }
 
     /// Whether `rows` list the node, even as removed.
-    static func has(_ node: NodeID, _ rows: ClusterRows) -> Bool {
+    static func isKnownNode(_ node: NodeID, _ rows: ClusterRows) -> Bool {
         rows.removedNodes[node] != nil || (try? rows.cluster(source: "the map"))?.node(node) != nil
     }
 
@@ -55,19 +55,19 @@ struct SecondCluster {
             \(configuration.path) describes. Move \(directory) away, and keep it: it has the writes that it took meanwhile. Then start with \
             decree serve --join HOST:PORT --node \(node) --data \(directory), or with the cluster's present file, and run \
             decree replace --endpoint HOST:PORT --node \(node), where HOST:PORT is the client address of another node. If this is the cluster that \
-            you want, stop the other nodes instead, and remove the file \(Self.markPath(directory))
+            you want, stop the other nodes instead, and remove the file \(Self.markerPath(directory))
             """
     }
 
     /// Writes the marker file. Without it, the node would serve after each restart until a peer dials it again.
-    func mark() throws(ExitFailure) { try OutputFile.write(advice + "\n", to: Self.markPath(configuration.directory)) }
+    func writeMarker() throws(ExitFailure) { try OutputFile.write(advice + "\n", to: Self.markerPath(configuration.directory)) }
 
-    static func checkIsUnmarked(_ directory: String) throws(StorageError) {
-        let path = markPath(directory)
+    static func checkNoMarkerExists(_ directory: String) throws(StorageError) {
+        let path = markerPath(directory)
         guard try FileLookup.exists(path) else { return }
         let advice = (try? FileText.read(path))?.split(separator: "\n").first
         throw StorageError(.foreign, advice.map(String.init) ?? "\(path) marks a second cluster: see \"Two clusters\" in docs/running.md")
     }
 
-    private static func markPath(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/SECOND-CLUSTER" }
+    private static func markerPath(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/SECOND-CLUSTER" }
 }

@@ -33,13 +33,13 @@ final class DiskUsage: Sendable {
         self.log = log
         self.shardNames = Mutex(shardNames)
         scan()
-        planRefresh()
+        schedulePeriodicRefresh()
     }
 
-    private func planRefresh() {
+    private func schedulePeriodicRefresh() {
         queue.asyncAfter(deadline: .now() + Self.backgroundScanInterval) { [weak self] in
             self?.refresh()
-            self?.planRefresh()
+            self?.schedulePeriodicRefresh()
         }
     }
 
@@ -61,7 +61,7 @@ final class DiskUsage: Sendable {
         let shardNames = shardNames.withLock { $0 }
         let replicas = Dictionary(uniqueKeysWithValues: shardNames.map { ($0, ReplicaSizes(of: "\(directory)/\($0)", fileSystem)) })
         var sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory), readers: self.sizes.readers)
-        for shard in sizes.readers.look(at: replicas.mapValues(\.oversizedWALBytesByPath), holders: fileSystem.lockHolders) {
+        for shard in sizes.readers.update(at: replicas.mapValues(\.oversizedWALBytesByPath), holders: fileSystem.lockHolders) {
             NodeLog.of(shard, log).warning("\(sizes.readers.byShard[shard] ?? ""): end that query before the disk is full")
         }
         state.withLock { $0 = State(sizes: sizes, nextScan: .now() + .milliseconds(20 * shardNames.count)) }

@@ -13,7 +13,7 @@ package struct LongReaders: Sendable {
     package init() {}
 
     /// Updates the readers, and returns the shards that newly have one. `longLogs` has each shard's oversized WAL sizes, by database path.
-    package mutating func look(at longLogs: [String: [String: UInt64]], holders find: (_ path: String) -> [LockHolder]) -> [String] {
+    package mutating func update(at longLogs: [String: [String: UInt64]], holders find: (_ path: String) -> [LockHolder]) -> [String] {
         let former = exchange(&self, with: LongReaders())
         for (shard, logs) in longLogs {
             let sentences = logs.sorted { $0.key < $1.key }.compactMap { path, byteCount -> String? in

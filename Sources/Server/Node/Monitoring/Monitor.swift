@@ -16,41 +16,41 @@ final class Monitor {
 
     /// Why `/ready` and `/in-service` fail.
     private struct Blockers: Sendable {
-        let toReadiness: [String]
-        let toService: [String]
+        let readinessBlockers: [String]
+        let inServiceBlockers: [String]
     }
 
     /// The time limit for collecting a report. A node that exceeds it counts as unhealthy.
     private static let reportTimeout = TimeAmount.seconds(2)
     /// A report is cached for this long, so many readers cost the node no more than one.
-    private static let reportAge = TimeAmount.seconds(1)
+    private static let reportCacheLifetime = TimeAmount.seconds(1)
 
     private let eventLoop: any EventLoop
     /// The current cluster. A change in the number of shards resets the latency history.
     var cluster: ClusterDescription { didSet { if cluster.shards.count != oldValue.shards.count { history = TrafficHistory() } } }
     private let node: NodeDescription
-    private let parts: NodeParts
+    private let parts: NodeContext
     private let runtime: NodeRuntimeHandle
 
-    private var latest: (future: EventLoopFuture<NodeReport>, askedAt: NIODeadline)?
+    private var cachedReport: (future: EventLoopFuture<NodeReport>, askedAt: NIODeadline)?
     /// The latest report request to the node's event loop.
-    private var collected: EventLoopFuture<NodeReport>
-    /// The last check of readiness. Requests share it while it runs, and for the rest of `reportAge`.
-    private var checked: (future: EventLoopFuture<Blockers>, sharedUntil: NIODeadline)?
-    private var gate = ServiceGate()
+    private var lastReportRequest: EventLoopFuture<NodeReport>
+    /// The last check of readiness. Requests share it while it runs, and for the rest of `reportCacheLifetime`.
+    private var cachedReadinessCheck: (future: EventLoopFuture<Blockers>, sharedUntil: NIODeadline)?
+    private var inServiceCheck = InServiceCheck()
     private var isStopped = false
     private var latestPageModel: (future: EventLoopFuture<StatusPageModel>, askedAt: NIODeadline)?
     private var history = TrafficHistory()
     /// When each silent peer stopped answering, by node name.
     private var downSince: [String: String] = [:]
 
-    init(cluster: ClusterDescription, node: NodeDescription, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, eventLoop: any EventLoop) {
+    init(cluster: ClusterDescription, node: NodeDescription, _ parts: NodeContext, _ runtime: NodeRuntimeHandle, eventLoop: any EventLoop) {
         self.cluster = cluster
         self.node = node
         self.parts = parts
         self.runtime = runtime
         self.eventLoop = eventLoop
-        collected = eventLoop.makeFailedFuture(ChannelError.eof)
+        lastReportRequest = eventLoop.makeFailedFuture(ChannelError.eof)
     }
 
     /// Starts periodic sampling.
@@ -63,17 +63,17 @@ final class Monitor {
     func stop() -> EventLoopFuture<Void> {
         isStopped = true
         return EventLoopFuture.andAllComplete(
-            [collected.map { _ in () }, checked?.future.map { _ in () }].compactMap(\.self), on: eventLoop)
+            [lastReportRequest.map { _ in () }, cachedReadinessCheck?.future.map { _ in () }].compactMap(\.self), on: eventLoop)
     }
 
     func respond(to path: String) -> EventLoopFuture<HTTPAnswer> {
         switch path {
         case "/metrics": answer { $0.metrics($1) }
         case "/health": answer { _, _ in .line("healthy") }
-        case "/ready": verdict("ready") { $0.toReadiness }
-        case "/in-service": verdict("in service") { $0.toService }
+        case "/ready": healthCheckAnswer("ready") { $0.readinessBlockers }
+        case "/in-service": healthCheckAnswer("in service") { $0.inServiceBlockers }
         case "/node.json": answer { monitor, report in .json(monitor.document(report)) }
-        case "/cluster.json": picture().map { .json($0) }
+        case "/cluster.json": pageModel().map { .json($0) }
         default:
             eventLoop.makeSucceededFuture(
                 PageFile.named(path).map(HTTPAnswer.init)
@@ -84,10 +84,10 @@ final class Monitor {
     // MARK: - This node
 
     private func answer(_ make: @escaping (Monitor, NodeReport) -> HTTPAnswer) -> EventLoopFuture<HTTPAnswer> {
-        orTimeout(report().assumeIsolated().map { make(self, $0) }.nonisolated())
+        replacingFailureWith503(report().assumeIsolated().map { make(self, $0) }.nonisolated())
     }
 
-    private func orTimeout(_ answer: EventLoopFuture<HTTPAnswer>) -> EventLoopFuture<HTTPAnswer> {
+    private func replacingFailureWith503(_ answer: EventLoopFuture<HTTPAnswer>) -> EventLoopFuture<HTTPAnswer> {
         answer.flatMapErrorThrowing { _ in
             .line("the node has not answered for \(Self.reportTimeout.nanoseconds / 1_000_000_000) s", status: 503)
         }
@@ -96,15 +96,15 @@ final class Monitor {
     private func report() -> EventLoopFuture<NodeReport> {
         guard !isStopped else { return eventLoop.makeFailedFuture(ChannelError.eof) }
         let now = eventLoop.now
-        if let latest, now - latest.askedAt < Self.reportAge { return latest.future }
+        if let cachedReport, now - cachedReport.askedAt < Self.reportCacheLifetime { return cachedReport.future }
         let promise = eventLoop.makePromise(of: NodeReport.self)
         let deadline = eventLoop.scheduleTask(in: Self.reportTimeout) { promise.fail(ChannelError.connectTimeout(Self.reportTimeout)) }
-        collected = runtime.report().hop(to: eventLoop)
-        collected.whenComplete { result in
+        lastReportRequest = runtime.report().hop(to: eventLoop)
+        lastReportRequest.whenComplete { result in
             deadline.cancel()
             promise.completeWith(result)
         }
-        latest = (promise.futureResult, now)
+        cachedReport = (promise.futureResult, now)
         return promise.futureResult
     }
 
@@ -112,7 +112,7 @@ final class Monitor {
         parts.disk.refresh()
         let future = report()
         // A report from the cache is up to a second old.
-        let time = latest?.askedAt ?? eventLoop.now
+        let time = cachedReport?.askedAt ?? eventLoop.now
         future.assumeIsolated().whenSuccess { [self] report in
             history.add(report.gateway.latencyMetrics, at: time)
             for peer in report.status.peers {
@@ -125,30 +125,34 @@ final class Monitor {
 
     private func metrics(_ report: NodeReport) -> HTTPAnswer {
         let text = NodeMetrics.text(
-            report, disk: parts.disk.sizes, commits: parts.storage.commitTimes, settings: cluster.settings, process: ProcessUsage.read())
+            report, disk: parts.disk.sizes, commitDurations: parts.storage.commitTimes, settings: cluster.settings,
+            process: ProcessUsage.read())
         return HTTPAnswer(contentType: MetricsText.contentType, body: Array(text.utf8))
     }
 
-    private func verdict(_ success: String, unless select: @escaping @Sendable (Blockers) -> [String]) -> EventLoopFuture<HTTPAnswer> {
-        let lines = report().assumeIsolated().flatMap { [self] in check($0) }.nonisolated().map(select)
-        return orTimeout(lines.map { $0.isEmpty ? .line(success) : .line($0.joined(separator: "; "), status: 503) })
+    private func healthCheckAnswer(_ success: String, unless select: @escaping @Sendable (Blockers) -> [String]) -> EventLoopFuture<
+        HTTPAnswer
+    > {
+        let lines = report().assumeIsolated().flatMap { [self] in checkReadinessCached($0) }.nonisolated().map(select)
+        return replacingFailureWith503(lines.map { $0.isEmpty ? .line(success) : .line($0.joined(separator: "; "), status: 503) })
     }
 
-    private func check(_ report: NodeReport) -> EventLoopFuture<Blockers> {
+    private func checkReadinessCached(_ report: NodeReport) -> EventLoopFuture<Blockers> {
         guard !isStopped else { return eventLoop.makeFailedFuture(ChannelError.eof) }
-        if let checked, eventLoop.now < checked.sharedUntil { return checked.future }
-        let doubts = Readiness.doubts(report.status, settings: cluster.settings)
-        let future: EventLoopFuture<Blockers> = runtime.checkReadiness(doubts: doubts).hop(to: eventLoop).assumeIsolated()
+        if let cachedReadinessCheck, eventLoop.now < cachedReadinessCheck.sharedUntil { return cachedReadinessCheck.future }
+        let suspectShardReasons = Readiness.suspectShardReasons(report.status, settings: cluster.settings)
+        let future: EventLoopFuture<Blockers> = runtime.checkReadiness(suspectShardReasons: suspectShardReasons).hop(to: eventLoop)
+            .assumeIsolated()
             .map { [self] in blockers(report.status, $0) }.nonisolated()
-        let end = (latest?.askedAt ?? eventLoop.now) + Self.reportAge
-        checked = (future, .distantFuture)
-        future.assumeIsolated().whenComplete { [self] _ in checked?.sharedUntil = end }
+        let end = (cachedReport?.askedAt ?? eventLoop.now) + Self.reportCacheLifetime
+        cachedReadinessCheck = (future, .distantFuture)
+        future.assumeIsolated().whenComplete { [self] _ in cachedReadinessCheck?.sharedUntil = end }
         return future
     }
 
-    private func blockers(_ status: StatusDocument, _ gaps: Readiness.Gaps?) -> Blockers {
-        guard let gaps else { return Blockers(toReadiness: ["the node stops"], toService: ["the node stops"]) }
-        return Blockers(toReadiness: gaps.lines, toService: gate.blockers(status, gaps))
+    private func blockers(_ status: StatusDocument, _ gaps: Readiness.Failures?) -> Blockers {
+        guard let gaps else { return Blockers(readinessBlockers: ["the node stops"], inServiceBlockers: ["the node stops"]) }
+        return Blockers(readinessBlockers: gaps.lines, inServiceBlockers: inServiceCheck.blockers(status, gaps))
     }
 
     private func document(_ report: NodeReport) -> NodeDocument {
@@ -157,20 +161,20 @@ final class Monitor {
 
     /// Removes key names from the status. Shard ranges stay if the reader had to log in, or if any client may query them anyway.
     private func redacted(_ status: StatusDocument) -> StatusDocument {
-        let isPublic = parts.facts.users.allowsStatusCommand(to: nil) && !cluster.needsClientCertificates
+        let isPublic = parts.sharedInfo.users.allowsStatusCommand(to: nil) && !cluster.needsClientCertificates
         return status.withoutKeyNames(keepingRanges: cluster.settings.monitoring == .users || isPublic)
     }
 
     // MARK: - All nodes
 
-    private func picture() -> EventLoopFuture<StatusPageModel> {
+    private func pageModel() -> EventLoopFuture<StatusPageModel> {
         let now = eventLoop.now
-        if let latestPageModel, now - latestPageModel.askedAt < Self.reportAge { return latestPageModel.future }
+        if let latestPageModel, now - latestPageModel.askedAt < Self.reportCacheLifetime { return latestPageModel.future }
         let documents = cluster.nodes.map { $0.id == node.id ? ownDocument() : document(of: $0) }
-        let picture = EventLoopFuture.whenAllComplete(documents, on: eventLoop).assumeIsolated().map { [self] in makePageModel($0) }
+        let pageModel = EventLoopFuture.whenAllComplete(documents, on: eventLoop).assumeIsolated().map { [self] in makePageModel($0) }
             .nonisolated()
-        latestPageModel = (picture, now)
-        return picture
+        latestPageModel = (pageModel, now)
+        return pageModel
     }
 
     private func ownDocument() -> EventLoopFuture<NodeDocument> { report().assumeIsolated().map { [self] in document($0) }.nonisolated() }

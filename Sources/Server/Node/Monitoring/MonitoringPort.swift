@@ -12,7 +12,7 @@ struct MonitoringPort {
     private static let retryInterval = TimeAmount.seconds(10)
 
     /// How many file descriptors HTTP clients and requests to the other nodes may use.
-    static func filesMax(nodes: Int) -> Int { HTTPLimits().connectionsMax + nodes }
+    static func descriptorsMax(nodes: Int) -> Int { HTTPLimits().connectionsMax + nodes }
 
     private let server: HTTPServer
     private let access: HTTPAccess?
@@ -20,7 +20,7 @@ struct MonitoringPort {
     private let peers: PeerNames
 
     /// Opens the port. Returns nil if the cluster file gives the node no HTTP port.
-    init?(_ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle) {
+    init?(_ configuration: NodeConfiguration, _ parts: NodeContext, _ runtime: NodeRuntimeHandle) {
         let node = configuration.node
         guard let address = node.http else { return nil }
         server = HTTPServer()
@@ -30,11 +30,11 @@ struct MonitoringPort {
         monitor = .makeBoxSendingValue(
             Monitor(cluster: configuration.cluster, node: node, parts, runtime, eventLoop: eventLoop), eventLoop: eventLoop)
         eventLoop.execute { [monitor] in monitor.value.start() }
-        open(at: node.listening(for: address), isFirst: true, parts.log)
+        open(at: node.listenAddress(for: address), isFirst: true, parts.log)
     }
 
     /// The port's access rules. Nodes authenticate by certificate instead of by password. Health checks need neither.
-    private static func access(_ parts: NodeParts, _ peers: PeerNames) -> HTTPAccess? {
+    private static func access(_ parts: NodeContext, _ peers: PeerNames) -> HTTPAccess? {
         let level = parts.groups.cluster.settings.monitoring
         guard level != .open else { return nil }
         var encrypt: HTTPAccess.Encrypt?
@@ -42,7 +42,7 @@ struct MonitoringPort {
             encrypt = { trusted in encryption.handler(forBrowser: { if peers.contains(anyOf: $0) { trusted() } }) }
         }
         return HTTPAccess(encrypt: encrypt) { path, login in
-            level == .tls || ["/health", "/ready", "/in-service"].contains(path) || parts.facts.users.allowsStatusCommand(to: login)
+            level == .tls || ["/health", "/ready", "/in-service"].contains(path) || parts.sharedInfo.users.allowsStatusCommand(to: login)
         }
     }
 

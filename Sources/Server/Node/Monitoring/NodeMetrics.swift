@@ -12,15 +12,16 @@ import DecreeTransport
 struct NodeMetrics {
     private let report: NodeReport
     private let disk: DiskUsage.Sizes
-    private let commits: [String: DurationHistogram]
+    private let commitDurations: [String: DurationHistogram]
     private let settings: ClusterSettings
     private var metrics = MetricsText()
 
-    /// Renders all metrics in Prometheus's text format. `disk` and `commits` are keyed by shard name.
+    /// Renders all metrics in Prometheus's text format. `disk` and `commitDurations` are keyed by shard name.
     static func text(
-        _ report: NodeReport, disk: DiskUsage.Sizes, commits: [String: DurationHistogram], settings: ClusterSettings, process: ProcessUsage?
+        _ report: NodeReport, disk: DiskUsage.Sizes, commitDurations: [String: DurationHistogram], settings: ClusterSettings,
+        process: ProcessUsage?
     ) -> String {
-        var metrics = NodeMetrics(report: report, disk: disk, commits: commits, settings: settings)
+        var metrics = NodeMetrics(report: report, disk: disk, commitDurations: commitDurations, settings: settings)
         metrics.writeNode()
         metrics.writeCommands()
         metrics.writeClients()
@@ -132,7 +133,7 @@ struct NodeMetrics {
 
     private mutating func writeReplicas() {
         /// One sample for each local replica for which `value` is not nil.
-        func each(_ value: (StatusDocument.Shard) -> Double?) -> [MetricsText.Sample<Double>] {
+        func samplePerShard(_ value: (StatusDocument.Shard) -> Double?) -> [MetricsText.Sample<Double>] {
             status.shards.compactMap { shard in shard.hasReplica ? value(shard).map { .init($0, ("shard", shard.name)) } : nil }
         }
         // A closed replica has no other samples. Without these zeros, no alert would fire for it.
@@ -141,58 +142,68 @@ struct NodeMetrics {
         metrics.gauge(
             "decree_shard_info", "Always 1; the label genesis distinguishes this shard from shards of the same name in other clusters.",
             status.shards.compactMap { shard in shard.genesis.map { .init(1, ("shard", shard.name), ("genesis", $0)) } })
-        metrics.gauge("decree_shard_leader", "1 where this node leads the shard.", each { $0.role == "leader" ? 1 : 0 } + closed)
-        metrics.gauge("decree_shard_leader_known", "1 where this node knows a leader of the shard.", each { $0.leader == nil ? 0 : 1 })
+        metrics.gauge("decree_shard_leader", "1 where this node leads the shard.", samplePerShard { $0.role == "leader" ? 1 : 0 } + closed)
+        metrics.gauge(
+            "decree_shard_leader_known", "1 where this node knows a leader of the shard.", samplePerShard { $0.leader == nil ? 0 : 1 })
         metrics.gauge(
             "decree_shard_votes", "1 where this replica is a working member of its group.",
-            each { ["leader", "follower"].contains($0.role) ? 1 : 0 } + closed)
+            samplePerShard { ["leader", "follower"].contains($0.role) ? 1 : 0 } + closed)
         metrics.gauge(
             "decree_shard_read_lease", "1 while this follower answers linearizable reads itself.",
-            each { $0.holdsReadLease == true ? 1 : 0 })
+            samplePerShard { $0.holdsReadLease == true ? 1 : 0 })
         metrics.counter(
             "decree_shard_forwarded_reads_total", "Reads of this node's clients that went to a leader on another node.",
-            each { Double($0.forwardedReadCount ?? 0) })
+            samplePerShard { Double($0.forwardedReadCount ?? 0) })
         metrics.gauge(
             "decree_shard_ballot_round", "The round of the promised ballot; it rises with each election.",
-            each { Double($0.promised.round) })
-        metrics.gauge("decree_shard_leader_unsettled", "1 while the leader keeps changing.", each { $0.recentElections == nil ? 0 : 1 })
+            samplePerShard { Double($0.promised.round) })
+        metrics.gauge(
+            "decree_shard_leader_unsettled", "1 while the leader keeps changing.", samplePerShard { $0.recentElections == nil ? 0 : 1 })
         metrics.gauge(
             "decree_shard_timeout_factor", "How many times longer than usual the replica waits for its peers.",
-            each { Double($0.timeoutFactor ?? 1) })
+            samplePerShard { Double($0.timeoutFactor ?? 1) })
         metrics.gauge(
             "decree_shard_writes_slowed", "1 while the leader slows writes down, so that this follower catches up.",
             status.shards.flatMap { shard in
                 shard.followers.map { .init(shard.slowsWritesFor == $0.node ? 1 : 0, ("shard", shard.name), ("follower", $0.node)) }
             })
         metrics.gauge(
-            "decree_shard_chosen_slot", "The slot up to which this replica knows the log to be chosen.", each { Double($0.chosenUpTo) })
-        metrics.gauge("decree_shard_applied_slot", "Up to here this replica has applied the log.", each { Double($0.appliedUpTo) })
+            "decree_shard_chosen_slot", "The slot up to which this replica knows the log to be chosen.",
+            samplePerShard { Double($0.chosenUpTo) })
+        metrics.gauge(
+            "decree_shard_applied_slot", "Up to here this replica has applied the log.", samplePerShard { Double($0.appliedUpTo) })
         metrics.gauge(
             "decree_shard_log_slots", "Slots that the log on disk holds.",
-            each { Double($0.lastSlot) - Double(min($0.lastSlot, $0.compactedUpTo ?? 0)) })
+            samplePerShard { Double($0.lastSlot) - Double(min($0.lastSlot, $0.compactedUpTo ?? 0)) })
         metrics.gauge(
             "decree_shard_staleness_seconds", "How old the replica's table may be; missing where nothing bounds it.",
-            each { $0.stalenessMilliseconds.map { Double($0) / 1000 } })
-        metrics.gauge("decree_shard_keys", "The keys in this replica's table.", each { $0.keyCount.map { Double($0) } })
+            samplePerShard { $0.stalenessMilliseconds.map { Double($0) / 1000 } })
+        metrics.gauge("decree_shard_keys", "The keys in this replica's table.", samplePerShard { $0.keyCount.map { Double($0) } })
         metrics.gauge(
             "decree_shard_keys_unserved", "1 at the leader while no shard serves keys that this one should get by a split or a merge.",
-            each { $0.awaitsKeysFrom == nil ? 0 : 1 })
-        metrics.gauge("decree_shard_long_reader", "1 while a query makes a write-ahead log grow.", each { $0.longReader == nil ? 0 : 1 })
-        metrics.gauge("decree_shard_stalled", "1 while another program keeps the replica from writing.", each { $0.stall == nil ? 0 : 1 })
-        metrics.gauge("decree_shard_disk_slow", "1 while the ledger's syncs are slow, or hang.", each { $0.hasSlowDisk ? 1 : 0 })
-        metrics.gauge("decree_shard_table_stuck", "1 while the table makes no progress with its work.", each { $0.isTableStuck ? 1 : 0 })
-        metrics.gauge("decree_shard_disk_hung", "1 while a sync of the ledger is overdue.", each { $0.isDiskHung ? 1 : 0 })
-        metrics.gauge("decree_shard_has_room", "0 where the disk has less room than its reserve.", each { $0.hasRoom == false ? 0 : 1 })
+            samplePerShard { $0.awaitsKeysFrom == nil ? 0 : 1 })
         metrics.gauge(
-            "decree_shard_fetches_snapshot", "1 while the replica needs a snapshot from another node.", each { $0.fetching == nil ? 0 : 1 })
+            "decree_shard_long_reader", "1 while a query makes a write-ahead log grow.", samplePerShard { $0.longReader == nil ? 0 : 1 })
         metrics.gauge(
-            "decree_shard_tables_differ", "1 while replicas differ and nobody can tell which is right.", each { $0.dispute == nil ? 0 : 1 })
+            "decree_shard_stalled", "1 while another program keeps the replica from writing.", samplePerShard { $0.stall == nil ? 0 : 1 })
+        metrics.gauge("decree_shard_disk_slow", "1 while the ledger's syncs are slow, or hang.", samplePerShard { $0.hasSlowDisk ? 1 : 0 })
+        metrics.gauge(
+            "decree_shard_table_stuck", "1 while the table makes no progress with its work.", samplePerShard { $0.isTableStuck ? 1 : 0 })
+        metrics.gauge("decree_shard_disk_hung", "1 while a sync of the ledger is overdue.", samplePerShard { $0.isDiskHung ? 1 : 0 })
+        metrics.gauge(
+            "decree_shard_has_room", "0 where the disk has less room than its reserve.", samplePerShard { $0.hasRoom == false ? 0 : 1 })
+        metrics.gauge(
+            "decree_shard_fetches_snapshot", "1 while the replica needs a snapshot from another node.",
+            samplePerShard { $0.fetching == nil ? 0 : 1 })
+        metrics.gauge(
+            "decree_shard_tables_differ", "1 while replicas differ and nobody can tell which is right.",
+            samplePerShard { $0.dispute == nil ? 0 : 1 })
         metrics.gauge(
             "decree_shard_undecided_transactions", "Transactions across shards that have locked keys here for more than a second.",
-            each { Double($0.undecidedCount ?? 0) })
+            samplePerShard { Double($0.undecidedCount ?? 0) })
         metrics.gauge(
             "decree_shard_clock_lead_seconds", "How far the time by which keys expire is ahead of this node's clock.",
-            each { $0.clockLeadMilliseconds.map { Double($0) / 1000 } })
+            samplePerShard { $0.clockLeadMilliseconds.map { Double($0) / 1000 } })
         metrics.gauge(
             "decree_shard_follower_lag_slots", "Chosen slots that a follower has not acknowledged, as the leader knows it.",
             status.shards.flatMap { shard in shard.followers.map { .init(Double($0.lag), ("shard", shard.name), ("follower", $0.node)) } })
@@ -218,7 +229,7 @@ struct NodeMetrics {
     private mutating func writeFiles() {
         metrics.histogram(
             "decree_ledger_commit_duration_seconds", "How long the commits of a ledger took, each with one sync.",
-            status.shards.map { .init(commits[$0.name] ?? DurationHistogram(), ("shard", $0.name)) })
+            status.shards.map { .init(commitDurations[$0.name] ?? DurationHistogram(), ("shard", $0.name)) })
         metrics.gauge(
             "decree_shard_file_bytes", "Size of the replica's files.",
             status.shards.compactMap { shard in disk.replicas[shard.name].map { (shard, $0) } }.flatMap { shard, sizes in
@@ -231,7 +242,8 @@ struct NodeMetrics {
 
     private mutating func writePeers() {
         /// One sample for each peer and each protocol.
-        func both(_ datagrams: (StatusDocument.Peer) -> UInt64, _ streams: (StatusDocument.Peer) -> UInt64) -> [MetricsText.Sample<Double>]
+        func samplePerProtocol(_ datagrams: (StatusDocument.Peer) -> UInt64, _ streams: (StatusDocument.Peer) -> UInt64) -> [MetricsText
+            .Sample<Double>]
         {
             status.peers.flatMap { peer in
                 [
@@ -243,9 +255,10 @@ struct NodeMetrics {
         metrics.gauge(
             "decree_peer_up", "0 where the other node does not answer this one.",
             status.peers.map { .init($0.path == "down" ? 0 : 1, ("peer", $0.node)) })
-        metrics.counter("decree_peer_sent_messages_total", "Messages to another node.", both(\.sentByDatagram, \.sentByStream))
+        metrics.counter("decree_peer_sent_messages_total", "Messages to another node.", samplePerProtocol(\.sentByDatagram, \.sentByStream))
         metrics.counter(
-            "decree_peer_received_messages_total", "Messages from another node.", both(\.receivedByDatagram, \.receivedByStream))
+            "decree_peer_received_messages_total", "Messages from another node.",
+            samplePerProtocol(\.receivedByDatagram, \.receivedByStream))
         metrics.gauge(
             "decree_peer_queue_bytes", "Bytes queued for another node.",
             status.peers.map { .init(Double($0.queuedBytes), ("peer", $0.node)) })
@@ -299,7 +312,7 @@ extension ShardQueueLengths {
             ("proposals", queuedProposals), ("reads", readsWaitingAtReplica), ("ledger_reads", ledgerReadsForPeers),
             ("client_writes", unansweredClientWrites),
             ("client_queries", unansweredClientReads), ("local_reads", pendingLocalReads), ("snapshot_pieces", snapshotRequests),
-            ("unapplied_slots", paxosQueueLengths.unapplied),
+            ("unapplied_slots", paxosQueueLengths.unappliedSlotCount),
             ("open_slots", paxosQueueLengths.open),
         ]
     }

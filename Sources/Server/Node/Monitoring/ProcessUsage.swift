@@ -32,7 +32,7 @@ struct ProcessUsage: Hashable, Sendable {
     }
 
     /// The process's fields for `INFO`, under Redis's names.
-    static var sections: [(section: String, fields: [(String, String)])] {
+    static var infoSections: [(section: String, fields: [(String, String)])] {
         let server = [
             ("process_id", String(getpid())), ("arch_bits", String(UInt.bitWidth)), ("os", "Linux"), ("multiplexing_api", "epoll"),
         ]

@@ -6,18 +6,18 @@ package import DecreeStatus
 /// node's replica may answer, or the keys may be in another shard. So each shard that looks suspect gets a test read.
 package enum Readiness {
     /// What keeps a node from serving some keys.
-    package struct Gaps: Sendable {
+    package struct Failures: Sendable {
         /// The shards that did not answer the test read.
-        let shards: [(name: String, doubt: String)]
+        let shards: [(name: String, suspicionReason: String)]
         let awaitsUsers: Bool
 
-        package init(shards: [(name: String, doubt: String)], awaitsUsers: Bool) {
+        package init(shards: [(name: String, suspicionReason: String)], awaitsUsers: Bool) {
             self.shards = shards
             self.awaitsUsers = awaitsUsers
         }
 
         var lines: [String] {
-            shards.map { "\($0.name): \($0.doubt)" }
+            shards.map { "\($0.name): \($0.suspicionReason)" }
                 + (awaitsUsers ? ["this node has yet to learn the cluster's users and shards, or its files lack the users"] : [])
         }
     }
@@ -25,13 +25,13 @@ package enum Readiness {
     static let readTimeout: TimeSpan = .milliseconds(1500)
 
     /// The reasons why the node might not reach each shard's leader, by shard name.
-    package static func doubts(_ status: StatusDocument, settings: ClusterSettings) -> [String: String] {
+    package static func suspectShardReasons(_ status: StatusDocument, settings: ClusterSettings) -> [String: String] {
         // A short staleness bound is meant for individual reads. A healthy cluster would exceed it now and then, so allow at least 1 s.
         let ageMax = max(Int64(settings.stalenessMax.milliseconds), 1000)
-        return status.shards.reduce(into: [:]) { $0[$1.name] = doubt($1, status, ageMax: ageMax) }
+        return status.shards.reduce(into: [:]) { $0[$1.name] = suspicionReason($1, status, ageMax: ageMax) }
     }
 
-    static func doubt(_ shard: StatusDocument.Shard, _ status: StatusDocument, ageMax: Int64) -> String? {
+    static func suspicionReason(_ shard: StatusDocument.Shard, _ status: StatusDocument, ageMax: Int64) -> String? {
         if let problem = shard.olderCopy { return problem }
         if let time = shard.unsyncedMilliseconds { return "its disk has not completed a sync for \(time) ms" }
         if let time = shard.tableStallMilliseconds { return "its table has made no progress for \(time) ms" }
@@ -42,7 +42,7 @@ package enum Readiness {
         }
         switch shard.role {
         case "leader": return nil
-        case StatusDocument.Shard.withoutReplica: return "no leader answers this node"
+        case StatusDocument.Shard.noReplicaRole: return "no leader answers this node"
         case "unborn":
             if let blocker = shard.bootstrapObstacle { return "can't begin: \(blocker); see decree status" }
             return "waits for \(shard.waitingFor.joined(separator: ", ")): a new cluster serves once all nodes have reached each other"
@@ -51,7 +51,7 @@ package enum Readiness {
         }
         if shard.fetching != nil { return "catches up: it needs a snapshot from another node" }
         guard let leader = shard.leader else { return "no leader is known" }
-        if status.peers.contains(where: { $0.node == leader && !$0.hasStreams }) {
+        if status.peers.contains(where: { $0.node == leader && !$0.hasTwoWayTCP }) {
             return "its leader \(leader) does not answer this node"
         }
         guard let age = shard.stalenessMilliseconds else { return "catches up: the age of its table is not known yet" }
@@ -61,5 +61,5 @@ package enum Readiness {
 
 extension StatusDocument.Peer {
     /// Whether TCP works in both directions. Heartbeats can travel over UDP, but commands need TCP.
-    var hasStreams: Bool { path != "down" && reachesByTCP != false && hearsByTCP != false }
+    var hasTwoWayTCP: Bool { path != "down" && reachesByTCP != false && hearsByTCP != false }
 }

@@ -75,7 +75,7 @@ extension StatusPageModel {
             }
             return Shard(
                 name: name, keys: row.keys(of: name), leader: replicas.first(where: \.isLeader)?.node, size: row.size(of: name).map(\.text),
-                reads: row.readsLine(of: name), replicas: replicas)
+                reads: row.readModeText(of: name), replicas: replicas)
         }
         let rates = status.nodes.compactMap { node in traffic[node.name].map { (node.datacenter, $0.recent.p99Milliseconds) } }
         totals = status.totals

@@ -13,13 +13,13 @@ import DecreeTransport
 import Glibc
 
 /// Composes a node's status from what its parts on all event loops report. Confined to one of them.
-final class StatusSource: NodeDescriber {
+final class StatusSource: NodeStatusProvider {
     private struct ShardState {
         let id: ShardID
         /// Nil if this node has no replica of the shard.
         let report: ShardReport?
         let remoteLeader: NodeID?
-        let load: ShardQueueLengths
+        let queueLengths: ShardQueueLengths
         let isReopening: Bool
     }
 
@@ -27,28 +27,29 @@ final class StatusSource: NodeDescriber {
         let shards: [ShardState]
         let peers: [PeerStatus]
         let transport: TransportCounters?
-        let unservedSources: [String: String]
+        let sourcesOfUnservedShards: [String: String]
 
         init(_ own: NodeShards) {
-            shards = own.owners.indices.filter(own.owns).map {
+            shards = own.loopIndexes.indices.filter(own.owns).map {
                 ShardState(
-                    id: own.groups.all[$0].id, report: own.server($0)?.report, remoteLeader: own.access($0)?.leader, load: own.load($0),
-                    isReopening: own.table.reopening.contains($0))
+                    id: own.groups.all[$0].id, report: own.server($0)?.report, remoteLeader: own.access($0)?.leader,
+                    queueLengths: own.queueLengths($0),
+                    isReopening: own.table.reopeningOrdinals.contains($0))
             }
             peers = own.transport?.status() ?? []
             transport = own.transport?.counters
-            unservedSources = own.gaps?.unservedSources ?? [:]
+            sourcesOfUnservedShards = own.unreachableShardProbe?.sourcesOfUnservedShards ?? [:]
         }
     }
 
     var map = StatusDocument.Map()
     /// The map's identity, or 0 while the node does not know it.
     var mapIdentity: UInt64 = 0
-    private let parts: NodeParts
+    private let parts: NodeContext
     private let shards: NodeShards
     private let startedAt = WallClock.microseconds()
 
-    init(_ parts: NodeParts, shards: NodeShards) {
+    init(_ parts: NodeContext, shards: NodeShards) {
         self.parts = parts
         self.shards = shards
     }
@@ -62,18 +63,18 @@ final class StatusSource: NodeDescriber {
 
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
         parts.disk.refresh()
-        gather { [self] document, _ in completion(Self.sections(document) + nodeSections(document)) }
+        gather { [self] document, _ in completion(Self.infoSections(document) + nodeSections(document)) }
     }
 
-    func resetStatistics() { parts.storage.expiredTotals.reset() }
+    func resetStatistics() { parts.storage.keyExpiryStatistics.reset() }
 
     /// The node's fields for `INFO`. The ledgers are reported as Redis's append-only file.
     private func nodeSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
-        let expired = parts.storage.expiredTotals.counts
+        let expired = parts.storage.keyExpiryStatistics.counts
         let ledgerBytes = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledgerBytes + $1.ledgerWALBytes }
         let canWrite = document.shards.allSatisfy { $0.hasRoom != false && $0.stall == nil }
         return [
-            ("Server", [("run_id", parts.facts.runID)]),
+            ("Server", [("run_id", parts.sharedInfo.runID)]),
             ("Persistence", [("aof_last_write_status", canWrite ? "ok" : "err"), ("aof_current_size", String(ledgerBytes))]),
             ("Stats", [("expired_keys", String(expired.keys)), ("expired_fields", String(expired.fields))]),
             // Redis's name for the same number.
@@ -81,7 +82,7 @@ final class StatusSource: NodeDescriber {
         ]
     }
 
-    private static func sections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
+    private static func infoSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
         // Report the role as master, since every node accepts writes.
         var replication = [("role", "master"), ("connected_slaves", "0"), ("repl_backlog_active", "0")]
         // Lettuce does not read from a replica whose offset is 0, but even a node without shards can forward reads.
@@ -100,7 +101,7 @@ final class StatusSource: NodeDescriber {
         }
         for peer in document.peers { replication.append(("peer_\(peer.node)", peer.path)) }
         let forwarded = document.shards.compactMap(\.forwardedReadCount).reduce(0, +)
-        return ProcessUsage.sections + [("Replication", replication), ("Stats", [("forwarded_reads", String(forwarded))])]
+        return ProcessUsage.infoSections + [("Replication", replication), ("Stats", [("forwarded_reads", String(forwarded))])]
     }
 
     /// Collects the status, and what else `/metrics` and the status page need.
@@ -117,9 +118,9 @@ final class StatusSource: NodeDescriber {
             let states = Dictionary(uniqueKeysWithValues: loops.flatMap(\.shards).map { ($0.id, $0) })
             var document = document(states, first.peers, counters)
             for index in document.shards.indices {
-                document.shards[index].awaitsKeysFrom = first.unservedSources[document.shards[index].name]
+                document.shards[index].awaitsKeysFrom = first.sourcesOfUnservedShards[document.shards[index].name]
             }
-            completion(document, cluster.shards.map { states[$0.id]?.load ?? ShardQueueLengths.empty })
+            completion(document, cluster.shards.map { states[$0.id]?.queueLengths ?? ShardQueueLengths.empty })
         }
     }
 
@@ -141,13 +142,13 @@ final class StatusSource: NodeDescriber {
         }
         for (index, shard) in cluster.shards.enumerated() where states[shard.id]?.isReopening == true {
             let ordinal = shards.groups.ordinal(shard.id)
-            document.shards[index].stoppedByDamage = parts.storage.checks.stopReason(of: ordinal)
+            document.shards[index].stoppedByDamage = parts.storage.closedReplicas.stopReason(of: ordinal)
             guard document.shards[index].stoppedByDamage == nil else { continue }
             document.shards[index].isCheckingTable = true
-            document.shards[index].checkProgress = parts.storage.checks.progress(of: ordinal)
+            document.shards[index].checkProgress = parts.storage.closedReplicas.progress(of: ordinal)
         }
-        document.tableFailures = parts.storage.tableFailureCount
-        document.backupAgeSeconds = parts.facts.backupAge.map { Int64($0.milliseconds / 1000) }
+        document.tableFailures = parts.storage.rebuildCount
+        document.backupAgeSeconds = parts.sharedInfo.backupAge.map { Int64($0.milliseconds / 1000) }
         document.certificate = parts.encryption.map { StatusDocument.Certificate($0.expiry) }
         document.processID = getpid()
         document.clockMilliseconds = WallClock.microseconds() / 1000

@@ -18,7 +18,7 @@ package struct TrafficHistory {
     static let stepSeconds = 5
     private static let samplesMax = 10 * 60 / stepSeconds + 1
     /// How many steps the per-shard figures cover: one minute.
-    private static let recentSteps = 12
+    private static let recentStepCount = 12
 
     private var samples: [Sample] = []
 
@@ -31,7 +31,7 @@ package struct TrafficHistory {
     }
 
     package func report(shardNames: [String]) -> NodeTraffic {
-        guard let last = samples.last, let start = samples.suffix(Self.recentSteps + 1).first else { return NodeTraffic() }
+        guard let last = samples.last, let start = samples.suffix(Self.recentStepCount + 1).first else { return NodeTraffic() }
         let steps = zip(samples, samples.dropFirst()).map { earlier, later in later.rate(since: earlier) { $0.readWriteAndScriptHistogram }
         }
         var shards: [String: NodeTraffic.Rate] = [:]

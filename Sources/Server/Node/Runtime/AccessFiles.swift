@@ -12,16 +12,16 @@ struct AccessFiles: Sendable {
     let encryption: Encryption?
     private let configurationPath: String
     /// The files' stamps from when the node first read them, so that `watch` notices an edit made during startup.
-    private let firstUserStamps: [FileStamp]
-    private let firstCertificateStamps: [FileStamp]
+    private let initialUserFileStamps: [FileStamp]
+    private let initialCertificateStamps: [FileStamp]
 
     init(configurationPath: String, cluster: ClusterDescription, node: String) throws(ConfigurationProblem) {
         self.configurationPath = configurationPath
-        firstUserStamps = Self.pathsOfUsers(of: cluster, at: configurationPath).map(FileStamp.init)
+        initialUserFileStamps = Self.pathsOfUsers(of: cluster, at: configurationPath).map(FileStamp.init)
         guard let settings = cluster.encryption else {
             if let text = Self.monitoringProblem(of: cluster) { throw ConfigurationProblem(file: configurationPath, line: nil, text: text) }
             encryption = nil
-            firstCertificateStamps = []
+            initialCertificateStamps = []
             return
         }
         try Self.refuseBooleanAsPath(settings.folder, of: "tls", naming: "folder of the certificates", in: configurationPath)
@@ -29,7 +29,7 @@ struct AccessFiles: Sendable {
         do throws(EncryptionProblem) { encryption = try Encryption(settings, folder: folder, node: node) } catch {
             throw ConfigurationProblem(file: configurationPath, line: nil, text: "tls: \(error)")
         }
-        firstCertificateStamps = (encryption?.paths ?? []).map(FileStamp.init)
+        initialCertificateStamps = (encryption?.paths ?? []).map(FileStamp.init)
     }
 
     /// Reads a node's certificates and users. An error in them is a configuration failure.
@@ -47,7 +47,7 @@ struct AccessFiles: Sendable {
         "everybody who reaches \(node.client) may read and write everything"
     }
 
-    static let lockOutText = "no user can log in, so every client and tool is refused: add a user that is on and has a password"
+    static let noUserCanLogInWarning = "no user can log in, so every client and tool is refused: add a user that is on and has a password"
 
     /// Warnings about what is valid but probably a mistake in the cluster file, the users file and the passwords.
     static func warnings(of cluster: ClusterDescription, at configurationPath: String) -> [String] {
@@ -102,8 +102,8 @@ struct AccessFiles: Sendable {
     /// Polls the files every second, until the task is cancelled. If a file can't be read, the node keeps its previous contents.
     /// `clusterFile` must have been taken before the node read that file.
     func watch(since clusterFile: FileStamp, _ changed: @Sendable (Change) async -> Void) async {
-        var userStamps = [clusterFile] + firstUserStamps
-        var certificateStamps = firstCertificateStamps
+        var userStamps = [clusterFile] + initialUserFileStamps
+        var certificateStamps = initialCertificateStamps
         while (try? await Task.sleep(for: .seconds(1))) != nil {
             let stamps = (encryption?.paths ?? []).map(FileStamp.init)
             if stamps != certificateStamps, let encryption {
@@ -137,13 +137,14 @@ struct AccessFiles: Sendable {
 /// A file's inode, size and modification time. It changes when the file is replaced or modified.
 struct FileStamp: Hashable {
     private let path: String
-    private let numbers: [Int]
+    private let statValues: [Int]
 
     var isOutdated: Bool { self != FileStamp(path) }
 
     init(_ path: String) {
         self.path = path
         var status = stat()
-        numbers = stat(path, &status) == 0 ? [Int(status.st_ino), Int(status.st_size), status.st_mtim.tv_sec, status.st_mtim.tv_nsec] : []
+        statValues =
+            stat(path, &status) == 0 ? [Int(status.st_ino), Int(status.st_size), status.st_mtim.tv_sec, status.st_mtim.tv_nsec] : []
     }
 }

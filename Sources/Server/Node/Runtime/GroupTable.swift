@@ -12,12 +12,12 @@ package final class GroupTable {
     var executors: [any CommandExecutor] = []
     private(set) var servers: [ShardServer?] = []
     /// The `ShardAccess` of each group, or nil if another loop owns the group.
-    var accesses: [ShardAccess?] = []
+    var shardAccesses: [ShardAccess?] = []
     /// The groups whose replicas are closed for a table check or rebuild. Some may already be in this state at startup.
-    var reopening: Set<Int> = []
+    var reopeningOrdinals: Set<Int> = []
     /// The peers with TCP connections. Kept for replicas that are added later, since the transport reports only changes.
-    package var nodesWithStreams: [NodeID]?
-    /// The state from `ShardHost.mapIsKnown`, kept for servers that start later.
+    package var connectedPeers: [NodeID]?
+    /// The state from `ShardHost.clusterMapBecameKnown`, kept for servers that start later.
     var knowsMap = false
     var isDirectoryClaimed: Bool = false
     package weak var gateway: Gateway?
@@ -32,15 +32,15 @@ package final class GroupTable {
     func use(_ next: NodeGroups) {
         groups = next
         servers += repeatElement(nil, count: next.all.count - servers.count)
-        accesses += repeatElement(nil, count: next.all.count - accesses.count)
+        shardAccesses += repeatElement(nil, count: next.all.count - shardAccesses.count)
     }
 
-    func owns(_ ordinal: Int) -> Bool { groups.owners[ordinal] == loopIndex }
+    func owns(_ ordinal: Int) -> Bool { groups.loopIndexes[ordinal] == loopIndex }
 
     /// Installs or clears a group's server. The server gets any pending storage completions before its first work.
     func set(_ server: ShardServer?, at ordinal: Int) {
         servers[ordinal] = server
-        if let nodesWithStreams { server?.connectedPeersChanged(with: nodesWithStreams) }
+        if let connectedPeers { server?.connectedPeersChanged(with: connectedPeers) }
         if knowsMap { server?.clusterMapBecameKnown(isDirectoryClaimed: isDirectoryClaimed) }
     }
 
@@ -48,11 +48,11 @@ package final class GroupTable {
     package func dispatch(_ envelope: Envelope, _ ordinal: Int, toServer: () -> Void) {
         guard servers[ordinal] == nil else { return toServer() }
         // A removed or reopening group must not reply "no replica": peers bootstrap a new group once all other nodes have replied so.
-        if !groups.isRemoved(ordinal), !reopening.contains(ordinal) { accesses[ordinal]?.received(envelope) }
+        if !groups.isRemoved(ordinal), !reopeningOrdinals.contains(ordinal) { shardAccesses[ordinal]?.received(envelope) }
     }
 
     /// Calls `toServer` if the group has a replica here, and otherwise passes the message to its `ShardAccess`.
     package func dispatch(_ message: ServiceMessage, from node: NodeID, _ ordinal: Int, toServer: () -> Void) {
-        if servers[ordinal] == nil { accesses[ordinal]?.received(message, from: node) } else { toServer() }
+        if servers[ordinal] == nil { shardAccesses[ordinal]?.received(message, from: node) } else { toServer() }
     }
 }

@@ -7,7 +7,7 @@ import DecreeStorage
 
 /// What a `ShardHost` needs from its process: timers, files and the parts of a server. `LoopReplicas` implements it for a real node, and
 /// the simulator for a simulated one. Ordinals are those of `NodeGroups`. Completions run on the host's event loop.
-package protocol HostPort: AnyObject {
+package protocol ShardHostPort: AnyObject {
     /// The clock that `after` uses.
     var now: Instant { get }
     func after(_ span: TimeSpan, _ body: @escaping () -> Void)
@@ -23,10 +23,10 @@ package protocol HostPort: AnyObject {
     /// Opens the files of an empty replica.
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     /// Stops the timers of a closed server, and closes its files.
-    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ClosingCause, completion: @escaping () -> Void)
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ReplicaReopenCause, completion: @escaping () -> Void)
     /// Reopens a closed replica's files. A failure that `ReopeningResult` does not cover ends the process, as it would at startup.
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void)
-    func canSetAside(_ shard: ShardDescription) -> Bool
+    func canQuarantine(_ shard: ShardDescription) -> Bool
     /// Stops the timers of a closed server. Deletes its files, or quarantines them if `keepsFiles` is set.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     /// Deletes the files of a shard that this process never opened.
@@ -39,7 +39,7 @@ package protocol HostPort: AnyObject {
 }
 
 /// Why a replica is closed and opened again while its node runs.
-package enum ClosingCause {
+package enum ReplicaReopenCause {
     case damage(String)
     /// A batch of writes no longer fits on the disk. The files are intact. Reopening applies the entries again, in batches sized for the
     /// current free space.
@@ -56,9 +56,9 @@ package enum ReopeningResult: Sendable {
 
 /// How a `ShardHost` reaches the groups that other event loops own.
 package protocol OtherLoopsPort: AnyObject {
-    func makeProxy(_ ordinal: Int) -> any CommandExecutor
+    func makeProxyExecutor(_ ordinal: Int) -> any CommandExecutor
     /// Runs `work` on the loop that owns the group, and `completion` on the caller's loop.
-    func askOwner(
+    func runOnOwningLoop(
         of ordinal: Int, _ work: @escaping @Sendable (ShardHost, @escaping (AdministrationReply) -> Void) -> Void,
         completion: @escaping (AdministrationReply) -> Void)
 }

@@ -11,48 +11,48 @@ import Synchronization
 /// were dropped.
 package final class LineOutput: Sendable {
     /// The output for a node's log, and for the reason why it exits.
-    package static let standardError = LineOutput(descriptor: STDERR_FILENO) { count, reason in
-        LogLine.of(.warning, node: nil, shard: nil, "\(counted(count, "line")) of this log lost: \(reason)")
+    package static let standardError = LineOutput(descriptor: STDERR_FILENO) { count, lossReason in
+        LogLine.of(.warning, node: nil, shard: nil, "\(counted(count, "line")) of this log lost: \(lossReason)")
     }
 
     package static let bytesMax = 1 << 20
 
     private struct State {
-        var waitingBytes = 0
+        var queuedBytes = 0
         /// The number of lines refused because too many bytes were waiting. Until those are written, every further line is refused, so that
         /// there is only one gap.
-        var refused = 0
+        var refusedLineCount = 0
         /// The number of lost lines that have not been reported yet.
-        var lost = 0
-        var reason = ""
+        var lostLineCount = 0
+        var lossReason = ""
         /// Whether the last line was only partly written, so that the next must begin with a line break.
         var isMidLine = false
     }
 
     private let descriptor: Int32
-    private let lossLine: @Sendable (Int, String) -> String
+    private let makeLossReport: @Sendable (Int, String) -> String
     private let state = Mutex(State())
     /// Only this queue's thread writes, and it may get stuck in a write.
     private let queue = DispatchQueue(label: "decree.lines")
 
-    /// `lossLine` makes the line that reports how many lines were lost, and why.
-    package init(descriptor: Int32, lossLine: @escaping @Sendable (Int, String) -> String) {
+    /// `makeLossReport` makes the line that reports how many lines were lost, and why.
+    package init(descriptor: Int32, makeLossReport: @escaping @Sendable (Int, String) -> String) {
         self.descriptor = descriptor
-        self.lossLine = lossLine
+        self.makeLossReport = makeLossReport
     }
 
     /// Queues a line, and returns immediately. Control characters in the line are escaped.
     package func write(_ line: String) {
         let bytes = Array((PrintableText.line(line) + "\n").utf8)
         let isTaken = state.withLock { state in
-            guard state.waitingBytes == 0 || state.refused == 0 && state.waitingBytes + bytes.count <= Self.bytesMax else {
-                state.refused += 1
+            guard state.queuedBytes == 0 || state.refusedLineCount == 0 && state.queuedBytes + bytes.count <= Self.bytesMax else {
+                state.refusedLineCount += 1
                 return false
             }
-            state.waitingBytes += bytes.count
+            state.queuedBytes += bytes.count
             return true
         }
-        if isTaken { queue.async { [self] in put(bytes) } }
+        if isTaken { queue.async { [self] in writeQueuedLine(bytes) } }
     }
 
     /// Waits until all queued lines are written or lost, and returns false on timeout. Use it before the process exits.
@@ -65,15 +65,15 @@ package final class LineOutput: Sendable {
 
     // MARK: On the queue
 
-    private func put(_ line: [UInt8]) {
+    private func writeQueuedLine(_ line: [UInt8]) {
         let isOut = reportLoss() && send(line)
         let shouldReportLossNow = state.withLock { state in
-            if !isOut { state.lost += 1 }
-            state.waitingBytes -= line.count
-            guard state.waitingBytes == 0, state.refused > 0 else { return false }
-            state.lost += state.refused
-            state.refused = 0
-            state.reason = "nobody took them in time"
+            if !isOut { state.lostLineCount += 1 }
+            state.queuedBytes -= line.count
+            guard state.queuedBytes == 0, state.refusedLineCount > 0 else { return false }
+            state.lostLineCount += state.refusedLineCount
+            state.refusedLineCount = 0
+            state.lossReason = "nobody took them in time"
             return isOut
         }
         if shouldReportLossNow { _ = reportLoss() }
@@ -81,10 +81,10 @@ package final class LineOutput: Sendable {
 
     /// Reports lost lines. False if there are some, and they can't be reported yet.
     private func reportLoss() -> Bool {
-        let (lost, reason) = state.withLock { ($0.lost, $0.reason) }
-        guard lost > 0 else { return true }
-        guard send(Array((lossLine(lost, reason) + "\n").utf8)) else { return false }
-        state.withLock { $0.lost = 0 }
+        let (lostLineCount, lossReason) = state.withLock { ($0.lostLineCount, $0.lossReason) }
+        guard lostLineCount > 0 else { return true }
+        guard send(Array((makeLossReport(lostLineCount, lossReason) + "\n").utf8)) else { return false }
+        state.withLock { $0.lostLineCount = 0 }
         return true
     }
 
@@ -100,9 +100,9 @@ package final class LineOutput: Sendable {
                 var poll = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                 _ = Glibc.poll(&poll, 1, -1)
             } else if count == 0 || errno != EINTR {
-                let reason = String(cString: strerror(errno))
+                let lossReason = String(cString: strerror(errno))
                 state.withLock { state in
-                    state.reason = reason
+                    state.lossReason = lossReason
                     if sent > 0 { state.isMidLine = true }
                 }
                 return false

@@ -8,11 +8,11 @@ import NIOCore
 /// Commands from the node's own process. They take the same path as clients' commands. Confined to one event loop.
 final class LocalCommands {
     /// The limit on commands in flight: as many as 64 connections may have.
-    private static let waitingMax = 65_536
+    private static let inFlightMax = 65_536
 
     private let router: Router
     private let gateway: Gateway
-    private var waiting: [UInt64: (answer: EventLoopPromise<ServiceReply>, cancel: () -> Void)] = [:]
+    private var inFlightRequests: [UInt64: (answer: EventLoopPromise<ServiceReply>, cancel: () -> Void)] = [:]
 
     enum Request: Sendable {
         case command(Command)
@@ -27,32 +27,33 @@ final class LocalCommands {
 
     /// Starts the request, and later fulfills `answer`. `number` identifies the request for `cancel`, and must be unique.
     func execute(_ request: Request, number: UInt64, answer: EventLoopPromise<ServiceReply>) {
-        guard waiting.count < Self.waitingMax else {
-            return answer.succeed(.failed(.busy("\(waiting.count) commands of this process have no answer yet: nothing has happened")))
+        guard inFlightRequests.count < Self.inFlightMax else {
+            return answer.succeed(
+                .failed(.busy("\(inFlightRequests.count) commands of this process have no answer yet: nothing has happened")))
         }
-        waiting[number] = (answer, {})
-        let completion: (ServiceReply) -> Void = { [self] in waiting.removeValue(forKey: number)?.answer.succeed($0) }
+        inFlightRequests[number] = (answer, {})
+        let completion: (ServiceReply) -> Void = { [self] in inFlightRequests.removeValue(forKey: number)?.answer.succeed($0) }
         switch request {
         case .command(let command):
             let writes = if case .mutation = command { true } else { false }
-            waiting[number]?.cancel = { completion(.failed(.cancelled(mayHaveWritten: writes))) }
+            inFlightRequests[number]?.cancel = { completion(.failed(.cancelled(mayHaveWritten: writes))) }
             router.execute(.command(command), completion: completion)
         case .words(let words):
             let embedded = InProcessRequest(words, gateway, completion: completion)
-            waiting[number]?.cancel = embedded.cancel
+            inFlightRequests[number]?.cancel = embedded.cancel
         case .map(let command, let isLocal): router.clusterMapGroupExecutor?.execute(command, isLocal: isLocal, completion: completion)
         }
     }
 
     func cancel(_ number: UInt64) {
-        guard let request = waiting[number] else { return }
+        guard let request = inFlightRequests[number] else { return }
         request.cancel()
     }
 
     /// Fails the commands that are still in flight.
     func stop() {
-        let left = waiting.sorted { $0.key < $1.key }
-        waiting = [:]
+        let left = inFlightRequests.sorted { $0.key < $1.key }
+        inFlightRequests = [:]
         for (_, request) in left { request.answer.succeed(.failed(.indeterminate("the node stopped before it had an answer"))) }
     }
 }

@@ -5,24 +5,24 @@ import NIOCore
 
 /// How many event loops a node has, and which of them owns each shard.
 package struct LoopPlacement: Sendable {
-    static let countRange = 1...64
+    static let allowedLoopCounts = 1...64
     /// This loop also runs the transport, and accepts clients.
     static let first = 0
 
     let count: Int
     /// The loop of each shard, in the cluster file's order.
-    package let owners: [Int]
+    package let loopIndexes: [Int]
 
     /// Assigns shards round-robin: first those that the node should lead, then its other replicas, then the rest. Assigning in file order
     /// would put all leaders on one loop if there are as many loops as nodes.
     package init(count: Int, _ cluster: ClusterDescription, node: NodeID) {
         let ranks = cluster.shards.map { $0.preferredLeader == node ? 0 : cluster.nodes(of: $0).contains(node) ? 1 : 2 }
-        var owners = ranks.map { _ in 0 }
+        var loopIndexes = ranks.map { _ in 0 }
         for (position, ordinal) in ranks.indices.sorted(by: { (ranks[$0], $0) < (ranks[$1], $1) }).enumerated() {
-            owners[ordinal] = position % count
+            loopIndexes[ordinal] = position % count
         }
         self.count = count
-        self.owners = owners
+        self.loopIndexes = loopIndexes
     }
 
     /// Half of the cores, up to 16. Under write load, storage's threads need about as much CPU as the loops.

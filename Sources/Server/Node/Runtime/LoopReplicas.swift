@@ -13,36 +13,36 @@ import NIOCore
 
 /// Connects one event loop's `ShardHost` to the node's files, timers, network and log. Confined to that loop.
 final class LoopReplicas {
-    private let parts: NodeParts
+    private let parts: NodeContext
     private let shards: NodeShards
     private let network: any NetworkPort
     private let eventLoop: any EventLoop
-    private let alarm: LoopAlarm
-    private let round: LoopRound
+    private let sharedTimer: SharedLoopTimer
+    private let iterationEndBatcher: IterationEndBatcher
     private let elections: ElectionLimiter
     /// The shard whose genesis checksum identifies the cluster. A node without a replica of it does not know the cluster's identity.
     private let identifyingShard: ShardID?
     /// The timers of each local replica's server, by ordinal.
     private var timings: [Int: LoopTiming] = [:]
     /// When each shard's previous server was closed. A lease that it granted may still be valid.
-    private var closedAt: [Int: Instant] = [:]
+    private var serverCloseTimes: [Int: Instant] = [:]
     private var accessTimings: [LoopTiming] = []
 
     /// The node-wide limit on concurrent candidates. Each loop gets a share, but at least a few, so that one group without a quorum can't
     /// block all others.
     private static let candidatesMax: Int = 32
 
-    init(_ parts: NodeParts, shards: NodeShards) {
+    init(_ parts: NodeContext, shards: NodeShards) {
         self.parts = parts
         self.shards = shards
         network = shards.transport ?? TransportOnOtherLoop(from: shards)
         elections = ElectionLimiter(concurrentCandidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
         eventLoop = shards.loop.eventLoop
-        alarm = LoopAlarm(eventLoop: eventLoop)
-        round = LoopRound(eventLoop: eventLoop)
+        sharedTimer = SharedLoopTimer(eventLoop: eventLoop)
+        iterationEndBatcher = IterationEndBatcher(eventLoop: eventLoop)
         identifyingShard = parts.groups.cluster.history.identifyingShard
         let now = BootClock.now
-        elections.recordNodeStartup(took: now - parts.storage.lockedAt, at: now)
+        elections.recordNodeStartup(took: now - parts.storage.directoryLockedAt, at: now)
         shards.heartbeats = shards.transport.map(makeHeartbeats)
     }
 
@@ -60,27 +60,27 @@ final class LoopReplicas {
     }
 
     func stop() {
-        alarm.stop()
+        sharedTimer.stop()
         for timing in Array(timings.values) + accessTimings { timing.stop() }
     }
 
     private func makeHeartbeats(_ transport: PeerTransport) -> NodeHeartbeats {
         NodeHeartbeats(
-            parts.leases, timing: LoopTiming(round: round, alarm: alarm),
+            parts.leases, timing: LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer),
             send: { [unowned transport] in transport.send($0, to: $1) },
             wake: { [unowned shards] ordinal in
-                shards.on(shards.owners[ordinal]) { owner in owner.perform(ordinal) { $0.endQuiescence() } }
+                shards.on(shards.loopIndexes[ordinal]) { owner in owner.perform(ordinal) { $0.endQuiescence() } }
             })
     }
 
     /// Wraps `completion` so that it can be called on any thread, and runs on this loop.
-    private func onLoop<Value: Sendable>(_ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
+    private func bindToLoop<Value: Sendable>(_ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
         let bound = NIOLoopBound<(Value) -> Void>(completion, eventLoop: eventLoop)
         return { [eventLoop] value in eventLoop.execute { bound.value(value) } }
     }
 }
 
-extension LoopReplicas: HostPort {
+extension LoopReplicas: ShardHostPort {
     var now: Instant { Instant.zero + TimeSpan(nanoseconds: Int64(NIODeadline.now().uptimeNanoseconds)) }
 
     func after(_ span: TimeSpan, _ body: @escaping () -> Void) {
@@ -89,28 +89,29 @@ extension LoopReplicas: HostPort {
 
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer? {
         guard let replica = parts.storage.replica(ofShard: ordinal) else { return nil }
-        let timing = LoopTiming(round: round, alarm: alarm)
+        let timing = LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer)
         timings[ordinal] = timing
         let server = ShardServer(
             settings: settings, recovered: replica.ledgerState, appliedUpTo: replica.backgroundReplayLastSlot,
             rolledUpTo: replica.appliedUpToAtOpen,
-            earlierProcessesEndedBy: closedAt[ordinal] ?? parts.storage.lockedAt, ledger: replica.ledger, table: replica.table,
+            earlierProcessesEndedBy: serverCloseTimes[ordinal] ?? parts.storage.directoryLockedAt, ledger: replica.ledger,
+            table: replica.table,
             snapshots: replica.snapshots,
             procedures: parts.scripts.port(for: settings.possiblyServedKeyRanges, on: eventLoop), network: network, timing: timing,
             client: client, elections: elections, leases: parts.leases, ordinal: ordinal)
         shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
         publishIdentity(of: server)
-        timing.endIteration = { [unowned shards] in shards.perform(ordinal) { $0.endEventLoopIteration() } }
-        timing.woke = { [unowned shards] in shards.perform(ordinal) { $0.wakeTimerFired() } }
+        timing.onIterationEnd = { [unowned shards] in shards.perform(ordinal) { $0.endEventLoopIteration() } }
+        timing.onDeadline = { [unowned shards] in shards.perform(ordinal) { $0.wakeTimerFired() } }
         return server
     }
 
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
-        let timing = LoopTiming(round: round, alarm: alarm)
+        let timing = LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer)
         accessTimings.append(timing)
         let shard = ShardAccess(settings: settings, network: network, timing: timing)
-        timing.endIteration = { [unowned shard] in shard.endEventLoopIteration() }
-        timing.woke = { [unowned shard] in shard.handleTimerFired() }
+        timing.onIterationEnd = { [unowned shard] in shard.endEventLoopIteration() }
+        timing.onDeadline = { [unowned shard] in shard.handleTimerFired() }
         return shard
     }
 
@@ -119,52 +120,52 @@ extension LoopReplicas: HostPort {
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) { shards.perform(ordinal, work) }
 
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void) {
-        parts.storage.addReplica(ofShard: ordinal, of: groups, isWitness: isWitness, completion: onLoop(completion))
+        parts.storage.addReplica(ofShard: ordinal, of: groups, isWitness: isWitness, completion: bindToLoop(completion))
     }
 
-    func canSetAside(_ shard: ShardDescription) -> Bool { parts.storage.canSetAside(shard) }
+    func canQuarantine(_ shard: ShardDescription) -> Bool { parts.storage.canQuarantine(shard) }
 
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     {
-        parts.storage.removeReplica(ofShard: ordinal, of: groups, keepsFiles: keepsFiles, completion: endServer(ordinal, completion))
+        parts.storage.removeReplica(ofShard: ordinal, of: groups, keepsFiles: keepsFiles, completion: releaseServer(ordinal, completion))
     }
 
-    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ClosingCause, completion: @escaping () -> Void) {
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ReplicaReopenCause, completion: @escaping () -> Void) {
         let log = NodeLog.of(groups.all[ordinal].name, parts.log)
         switch cause {
         case .damage(let reason): log.error("\(reason); the replica stops, to check its files or to make them again")
         case .oversizedBatch: log.warning("the pending writes no longer fit on the disk; the replica opens again, to write them in parts")
         }
-        let closed = endServer(ordinal) { (_: Void) in completion() }
+        let closed = releaseServer(ordinal) { (_: Void) in completion() }
         parts.storage.closeReplica(ofShard: ordinal) { closed(()) }
     }
 
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void) {
-        parts.storage.reopenReplica(ofShard: ordinal, of: groups, completion: onLoop(completion))
+        parts.storage.reopenReplica(ofShard: ordinal, of: groups, completion: bindToLoop(completion))
     }
 
     /// Releases a server's timers and shared reads. Returns the callback for storage to call once the files are closed.
-    private func endServer<Value: Sendable>(_ ordinal: Int, _ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
+    private func releaseServer<Value: Sendable>(_ ordinal: Int, _ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
         timings.removeValue(forKey: ordinal)?.stop()
-        closedAt[ordinal] = BootClock.now
+        serverCloseTimes[ordinal] = BootClock.now
         shards.sharedReads[ordinal] = nil
         shards.rolesChanged()
-        return onLoop { [shards] result in
-            shards.isClosed(ordinal)
+        return bindToLoop { [shards] result in
+            shards.discardCompletions(ordinal)
             completion(result)
         }
     }
 
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void) {
-        parts.storage.removeFolder(of: shard, completion: onLoop(completion))
+        parts.storage.removeFolder(of: shard, completion: bindToLoop(completion))
     }
 
     func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void) {
-        parts.requests.add(request, answer: onLoop(completion))
+        parts.requests.add(request, answer: bindToLoop(completion))
     }
 
     func report(_ notice: Notice, of server: ShardServer, at ordinal: Int) {
-        if notice == .groupBootstrapped || notice == .joined { parts.storage.hold(shard: ordinal) }
+        if notice == .groupBootstrapped || notice == .joined { parts.storage.recordMembership(shard: ordinal) }
         // Log member change requests at debug level: `decree apply` sends several a second, and gets the answers directly.
         let level: Logger.Level = if case .membersWanted = notice { .debug } else { .notice }
         NodeLog.of(server.settings.shard.name, parts.log).log(level: level, "\(NoticeText.of(notice, shards.groups.cluster))")
@@ -178,8 +179,8 @@ extension LoopReplicas: HostPort {
 
     private func publishIdentity(of server: ShardServer) {
         let id = server.settings.shard.id
-        if id == identifyingShard { shards.identifyCluster(by: server.genesisChecksum) }
-        if id == ClusterDescription.mapID { shards.identifyMap(by: server.genesisChecksum) }
+        if id == identifyingShard { shards.setClusterIdentity(by: server.genesisChecksum) }
+        if id == ClusterDescription.mapID { shards.setMapGenesis(by: server.genesisChecksum) }
     }
 
     func log(_ text: String, about shard: ShardDescription) { NodeLog.of(shard.name, parts.log).notice("\(text)") }

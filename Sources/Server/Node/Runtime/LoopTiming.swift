@@ -12,20 +12,20 @@ extension MachineClocks {
 
 /// The clock, random numbers and scheduling for one shard server, on its event loop.
 final class LoopTiming: TimingPort, MachineClocks {
-    private let round: LoopRound
+    private let iterationEndBatcher: IterationEndBatcher
     private var isStopped: Bool = false
-    private let alarm: LoopAlarm
-    private var alarmNumber = 0
+    private let sharedTimer: SharedLoopTimer
+    private var timerHandle = 0
     private var generator = SplitMix64(seed: .random(in: .min ... .max))
     private var isIterationRequested = false
     /// The owner's callbacks for the end of an event loop iteration, and for its deadline. They are set before any work arrives.
-    var endIteration: (() -> Void)?
-    var woke: (() -> Void)?
+    var onIterationEnd: (() -> Void)?
+    var onDeadline: (() -> Void)?
 
-    init(round: LoopRound, alarm: LoopAlarm) {
-        self.round = round
-        self.alarm = alarm
-        alarmNumber = alarm.add { [weak self] in self?.woke?() }
+    init(iterationEndBatcher: IterationEndBatcher, sharedTimer: SharedLoopTimer) {
+        self.iterationEndBatcher = iterationEndBatcher
+        self.sharedTimer = sharedTimer
+        timerHandle = sharedTimer.add { [weak self] in self?.onDeadline?() }
     }
 
     func random() -> UInt64 { generator.next() }
@@ -33,22 +33,24 @@ final class LoopTiming: TimingPort, MachineClocks {
     func scheduleEndOfIteration() {
         guard !isIterationRequested else { return }
         isIterationRequested = true
-        round.add(self)
+        iterationEndBatcher.add(self)
     }
 
-    func iterate() {
+    func finishIteration() {
         isIterationRequested = false
-        endIteration?()
+        onIterationEnd?()
     }
 
     /// Runs `work` at the end of the round, unless the shard has stopped: its files are then closing, and accept no more writes.
-    func runAfterAllShardsEndIteration(_ work: @escaping () -> Void) { round.afterwards { [self] in if !isStopped { work() } } }
+    func runAfterAllShardsEndIteration(_ work: @escaping () -> Void) {
+        iterationEndBatcher.runAtEndOfRound { [self] in if !isStopped { work() } }
+    }
 
-    func wake(at instant: Instant) { alarm.set(alarmNumber, to: instant) }
+    func wake(at instant: Instant) { sharedTimer.set(timerHandle, to: instant) }
 
     func stop() {
         isStopped = true
-        endIteration = nil
-        woke = nil
+        onIterationEnd = nil
+        onDeadline = nil
     }
 }

@@ -8,14 +8,14 @@ package struct NodeGroups: Sendable {
     package private(set) var cluster: ClusterDescription
     package private(set) var all: [ShardDescription]
     /// The index of each group's event loop.
-    private(set) var owners: [Int]
+    private(set) var loopIndexes: [Int]
     package private(set) var ordinals: [ShardID: Int]
     let loopCount: Int
 
     package init(_ cluster: ClusterDescription, _ placement: LoopPlacement) {
         self.cluster = cluster
         all = cluster.shards + [cluster.map]
-        owners = placement.owners + [LoopPlacement.first]
+        loopIndexes = placement.loopIndexes + [LoopPlacement.first]
         ordinals = Dictionary(uniqueKeysWithValues: all.enumerated().map { ($1.id, $0) })
         loopCount = placement.count
     }
@@ -29,7 +29,7 @@ package struct NodeGroups: Sendable {
             } else {
                 ordinals[group.id] = all.count
                 // Assign round-robin, not counting the map, which is almost idle.
-                owners.append((all.count - 1) % loopCount)
+                loopIndexes.append((all.count - 1) % loopCount)
                 all.append(group)
             }
         }

@@ -14,7 +14,7 @@ final class NodeHeartbeats {
         self.timing = timing
         self.send = send
         self.wake = wake
-        timing.woke = { [unowned self] in tick() }
+        timing.onDeadline = { [unowned self] in tick() }
         timing.wake(at: timing.now)
     }
 

@@ -15,7 +15,7 @@ import NIOCore
 final class NodeRuntime {
     let loop: Loop
     let gateway: Gateway
-    let describer: StatusSource
+    let statusSource: StatusSource
     let localCommands: LocalCommands
     private let mailbox: StorageMailbox
     private let shards: NodeShards
@@ -23,14 +23,15 @@ final class NodeRuntime {
     let host: ShardHost
     /// The peer and client listeners. Nil on all loops but the first.
     private let ports: (peers: PeerTransport, clients: GatewayServer)?
-    private let roleStatus: RoleStatus?
-    private let sentinel: SentinelWatch?
+    private let roleStatusNotifier: RoleStatusNotifier?
+    private let sentinel: SentinelUpdater?
     /// The node's description as of its start.
     private let node: NodeDescription
     private var isStopped = false
 
     init(
-        _ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGatewayState
+        _ parts: NodeContext, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>,
+        gateway shared: SharedGatewayState
     ) {
         let cluster = parts.groups.cluster
         let node = parts.node
@@ -39,17 +40,17 @@ final class NodeRuntime {
         let isFirst = loop.index == LoopPlacement.first
         let shards = NodeShards(parts, loop: loop, members: allShards)
         let transport = isFirst ? Self.makeTransport(parts, shards) : nil
-        roleStatus = isFirst ? parts.manager.map { RoleStatus($0, shards, eventLoop: eventLoop) } : nil
-        let gaps = isFirst ? UnreachableShardProbe(node: node.id, shards: shards) : nil
-        shards.gaps = gaps
-        sentinel = gaps.map { SentinelWatch(node: node.id, shards: shards, gaps: $0, log: log) }
+        roleStatusNotifier = isFirst ? parts.manager.map { RoleStatusNotifier($0, shards, eventLoop: eventLoop) } : nil
+        let unreachableShardProbe = isFirst ? UnreachableShardProbe(node: node.id, shards: shards) : nil
+        shards.unreachableShardProbe = unreachableShardProbe
+        sentinel = unreachableShardProbe.map { SentinelUpdater(node: node.id, shards: shards, unreachableShardProbe: $0, log: log) }
         shards.transport = transport
-        shards.roleStatus = roleStatus
+        shards.roleStatusNotifier = roleStatusNotifier
         replicas = LoopReplicas(parts, shards: shards)
         host = replicas.makeHost()
-        describer = StatusSource(parts, shards: shards)
+        statusSource = StatusSource(parts, shards: shards)
         let router = Router(
-            cluster: cluster, shards: host.executors, nodeDescriber: describer, random: { UInt64.random(in: .min ... .max) },
+            cluster: cluster, shards: host.executors, nodeStatusProvider: statusSource, random: { UInt64.random(in: .min ... .max) },
             clock: RouterClock(
                 wallMilliseconds: { WallClock.microseconds() / 1000 },
                 now: { BootClock.now },
@@ -57,9 +58,9 @@ final class NodeRuntime {
             crossShardPort: parts.scripts.crossShardPort(on: eventLoop))
         host.attach(router)
         let gateway = Gateway(
-            loop: loop, shared: shared, service: router, clientPortAddress: node.listening(for: node.client), version: Version.text,
+            loop: loop, shared: shared, service: router, clientPortAddress: node.listenAddress(for: node.client), version: Version.text,
             wallClockMicroseconds: WallClock.microseconds, scriptEngine: parts.scripts, broadcast: { shards.broadcast($0) })
-        gateway.clusterFileText = parts.fileText
+        gateway.clusterFileText = parts.clusterFileText
         gateway.pubSub = transport.map { transport in
             PubSubExchange(
                 gateway, ownNodeID: node.id, ownProcessID: UInt64.random(in: 1 ... .max),
@@ -77,7 +78,7 @@ final class NodeRuntime {
         use(mapIdentity: parts.mapIdentity.stored)
     }
 
-    private static func makeTransport(_ parts: NodeParts, _ shards: NodeShards) -> PeerTransport {
+    private static func makeTransport(_ parts: NodeContext, _ shards: NodeShards) -> PeerTransport {
         // The shards own the transport through their servers, so its handlers must not own the shards.
         unowned let shards = shards
         return PeerTransport(
@@ -86,14 +87,14 @@ final class NodeRuntime {
                 onEnvelope: { shards.received($0, $1) }, onService: { shards.received($0, from: $1, $2) },
                 onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
                 onBroadcast: { message, _ in shards.gateway?.handleBroadcast(message) },
-                onStreamsChanged: { shards.streamsChanged(with: $0) },
+                onStreamsChanged: { shards.connectedPeersChanged(with: $0) },
                 onConnected: {
                     shards.gateway?.scripts.sendScriptsToPeers()
                     shards.gateway?.pubSub?.restartProbesOfAllPeers()
                     shards.gateway?.sentinelEmulation.scheduleFullStateBroadcast()
-                }, onClosed: { shards.streamClosed(to: $0) },
+                }, onClosed: { shards.peerConnectionClosed(to: $0) },
                 onRemoved: { [requests = parts.requests] in requests.removed(by: $0, epoch: $1) },
-                onUnknownCaller: { [requests = parts.requests] in requests.called(by: $0) },
+                onUnknownCaller: { [requests = parts.requests] in requests.unknownPeerConnected(by: $0) },
                 log: { [log = parts.log] in log.notice("\($0)") }))
     }
 
@@ -101,9 +102,9 @@ final class NodeRuntime {
     func start() -> EventLoopFuture<Void> {
         let this = NIOLoopBound(self, eventLoop: loop.eventLoop)
         mailbox.startNotifying { [eventLoop = loop.eventLoop] in
-            eventLoop.execute { this.value.shards.deliver() }
+            eventLoop.execute { this.value.shards.deliverStorageCompletions() }
         }
-        roleStatus?.changed()
+        roleStatusNotifier?.scheduleNotification()
         guard let ports else { return loop.openPipe() }
         // Another loop may have posted the cluster's identity, which the transport needs for its first message.
         loop.runPostedWork()
@@ -113,22 +114,23 @@ final class NodeRuntime {
     }
 
     /// The peers heard from in the last five seconds, which is longer than most restarts take.
-    var heardPeers: Set<NodeID> { shards.transport?.peers(heardWithin: .seconds(5)) ?? [] }
+    var recentlyHeardPeers: Set<NodeID> { shards.transport?.peers(heardWithin: .seconds(5)) ?? [] }
 
-    /// Runs a test read on each shard in `doubts`, and on each shard whose keys may still be moving to it. `completion` gets the failures,
+    /// Runs a test read on each shard in `suspectShardReasons`, and on each shard whose keys may still be moving to it. `completion` gets the failures,
     /// or nil if the node is stopping.
-    func checkReadiness(doubts: [String: String], completion: @escaping (Readiness.Gaps?) -> Void) {
+    func checkReadiness(suspectShardReasons: [String: String], completion: @escaping (Readiness.Failures?) -> Void) {
         guard let router = shards.router else { return completion(nil) }
-        let doubts = doubts.merging(
+        let suspectShardReasons = suspectShardReasons.merging(
             router.keyMoveSourceByDestination.mapValues { "no shard serves the keys that it gets from \($0): see decree status" }
         ) { own, _ in own }
-        router.findUnreadableShards(shards: Set(doubts.keys), within: Readiness.readTimeout) { [gateway] names in
-            completion(Readiness.Gaps(shards: names.map { ($0, doubts[$0] ?? "") }, awaitsUsers: gateway.isWaitingForUsersToLoad))
+        router.findUnreadableShards(shards: Set(suspectShardReasons.keys), within: Readiness.readTimeout) { [gateway] names in
+            completion(
+                Readiness.Failures(shards: names.map { ($0, suspectShardReasons[$0] ?? "") }, awaitsUsers: gateway.isWaitingForUsersToLoad))
         }
     }
 
-    func show(_ map: StatusDocument.Map, removed: [NodeID: String]) {
-        describer.map = map
+    func publish(_ map: StatusDocument.Map, removed: [NodeID: String]) {
+        statusSource.map = map
         ports?.peers.setRemovedNodes(removed, epoch: UInt64(map.epoch), haveFormerIdentity: map.epoch > NodeRecovery.recoveryEpochIncrement)
     }
 
@@ -136,43 +138,43 @@ final class NodeRuntime {
 
     func use(mapIdentity: UInt64) {
         shards.transport?.mapIdentity = mapIdentity
-        describer.mapIdentity = mapIdentity
+        statusSource.mapIdentity = mapIdentity
     }
 
     var newestMapEpochOfPeers: Int { Int(clamping: shards.transport?.newestMapEpochOfPeers ?? 0) }
 
-    func tellPeers(_ notice: NodeNotice) { shards.broadcast(notice.makeBroadcast()) }
+    func notifyPeers(_ notice: InternalNotification) { shards.broadcast(notice.makeBroadcast()) }
 
     /// The first phase of a configuration change. No command is routed to the new shards yet.
-    func prepare(_ groups: NodeGroups, fileText: String) {
+    func prepare(_ groups: NodeGroups, clusterFileText: String) {
         ports?.peers.usePeers(of: groups.cluster)
         gateway.pubSub?.setPeers(nodes: groups.cluster.nodes.map(\.id))
         host.prepare(groups)
         // Publish the file now: the status already lists the new nodes, and they may fetch it.
-        gateway.clusterFileText = fileText
+        gateway.clusterFileText = clusterFileText
     }
 
     /// Rebinds the ports whose addresses changed. Call this on the first loop.
-    func movePorts(from former: NodeDescription, to next: NodeDescription) -> EventLoopFuture<Void> {
-        let peer = next.listening(for: next.peer)
+    func rebindPorts(from former: NodeDescription, to next: NodeDescription) -> EventLoopFuture<Void> {
+        let peer = next.listenAddress(for: next.peer)
         let moves = [
-            peer == former.listening(for: former.peer) ? nil : ports?.peers.move(to: peer),
+            peer == former.listenAddress(for: former.peer) ? nil : ports?.peers.move(to: peer),
             ports?.clients.listen(as: next),
         ].compactMap(\.self)
         return EventLoopFuture.whenAllComplete(moves, on: loop.eventLoop).flatMapThrowing { for result in $0 { try result.get() } }
     }
 
     /// Stops accepting requests, hands leadership over, and answers the requests in flight. Call this on the first loop.
-    func leave(completion: @escaping () -> Void) {
-        roleStatus?.stop()
+    func drain(completion: @escaping () -> Void) {
+        roleStatusNotifier?.stop()
         sentinel?.stop()
         let answered = ports?.clients.stop()
-        shards.handOver { [weak self] in
+        shards.handOverAllLeadership { [weak self] in
             // While clients read their last replies, leadership may have returned to this node, if the cluster file prefers it. So hand it
             // over again, unless the stop has timed out meanwhile: a stopped shard would never answer.
             answered?.assumeIsolated().whenComplete { [weak self] _ in
                 guard let self, !isStopped else { return completion() }
-                shards.handOver(completion: completion)
+                shards.handOverAllLeadership(completion: completion)
             }
         }
     }
@@ -187,7 +189,7 @@ final class NodeRuntime {
         localCommands.stop()
         // Fail all pending work. An uncalled completion is part of a retain cycle, and would leak the whole node.
         for server in shards.servers { server.abandonOperatorTasks() }
-        for access in shards.table.accesses { access?.failUnansweredCommands() }
+        for access in shards.table.shardAccesses { access?.failUnansweredCommands() }
         return ports?.peers.stop() ?? loop.eventLoop.makeSucceededVoidFuture()
     }
 }

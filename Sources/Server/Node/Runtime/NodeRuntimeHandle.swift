@@ -18,14 +18,14 @@ final class NodeRuntimeHandle: Sendable {
     private static let stopTimeout = TimeAmount.seconds(5)
 
     private let group: MultiThreadedEventLoopGroup
-    private let lastRequest = Atomic<UInt64>(0)
+    private let lastRequestNumber = Atomic<UInt64>(0)
     private let loops: LoopSet
     private let runtimes: [NIOLoopBound<NodeRuntime>]
-    private let parts: NodeParts
+    private let parts: NodeContext
     /// The current groups, or nil once the node is stopping.
     private let groups: Mutex<NodeGroups?>
 
-    private init(group: MultiThreadedEventLoopGroup, loops: LoopSet, runtimes: [NIOLoopBound<NodeRuntime>], parts: NodeParts) {
+    private init(group: MultiThreadedEventLoopGroup, loops: LoopSet, runtimes: [NIOLoopBound<NodeRuntime>], parts: NodeContext) {
         self.group = group
         self.loops = loops
         self.runtimes = runtimes
@@ -33,13 +33,13 @@ final class NodeRuntimeHandle: Sendable {
         groups = Mutex(parts.groups)
     }
 
-    var facts: SharedNodeInfo { parts.facts }
+    var sharedInfo: SharedNodeInfo { parts.sharedInfo }
 
     private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.first] }
 
     /// Creates the event loops, and starts the node on them. Throws if a port can't be opened.
     static func start(
-        _ parts: NodeParts, map: ClusterMap?, clientsMax: Int, users: Users, awaitsUsers: Bool
+        _ parts: NodeContext, map: ClusterMap?, clientsMax: Int, users: Users, awaitsUsers: Bool
     ) async throws -> NodeRuntimeHandle {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: parts.groups.loopCount)
         let loops = LoopSet(Array(group.makeIterator()))
@@ -59,21 +59,21 @@ final class NodeRuntimeHandle: Sendable {
         if awaitsUsers { try await handle.first.eventLoop.submit { handle.first.value.gateway.holdCommandsUntilUsersLoad() }.get() }
         // Even the first hello must carry the epoch: a peer that sees none may shut itself down (`SecondCluster`).
         if let map {
-            await handle.show(StatusDocument.Map(epoch: map.epoch, change: map.change, difference: nil), removed: map.rows.removedNodes)
+            await handle.publish(StatusDocument.Map(epoch: map.epoch, change: map.change, difference: nil), removed: map.rows.removedNodes)
         }
         do {
             // Start the first loop last, since it opens the ports.
             for runtime in runtimes.reversed() { try await runtime.eventLoop.flatSubmit { runtime.value.start() }.get() }
         } catch {
             // Close any ports that did open, since the process may try again.
-            await handle.end()
+            await handle.shutDownLoops()
             throw error
         }
         return handle
     }
 
     func execute(_ request: LocalCommands.Request) async -> ServiceReply {
-        let number = lastRequest.add(1, ordering: .relaxed).newValue
+        let number = lastRequestNumber.add(1, ordering: .relaxed).newValue
         // Hold the lock, so that no command is submitted to an event loop that has shut down.
         let begun = groups.withLock { groups -> (NIOLoopBound<NodeRuntime>, EventLoopFuture<ServiceReply>)? in
             guard let groups else { return nil }
@@ -104,16 +104,16 @@ final class NodeRuntimeHandle: Sendable {
             case .map: nil
             }
         guard runtimes.count > 1, let key, let ordinal = groups.cluster.ordinal(owning: key) else { return first }
-        return runtimes[groups.owners[groups.ordinal(groups.cluster.shards[ordinal].id)]]
+        return runtimes[groups.loopIndexes[groups.ordinal(groups.cluster.shards[ordinal].id)]]
     }
 
     /// Adopts changed nodes and shards while the node serves. Calls must not overlap each other or `stop`.
-    func use(_ cluster: ClusterDescription, fileText: String) async {
+    func use(_ cluster: ClusterDescription, clusterFileText: String) async {
         guard let former = groups.withLock({ $0 }) else { return }
         let adoption = MapAdoption(from: former, to: cluster, at: parts.node.id)
         for step in adoption.steps {
             switch step {
-            case .prepare: await onEveryLoop { $0.prepare(adoption.groups, fileText: fileText) }
+            case .prepare: await onEveryLoop { $0.prepare(adoption.groups, clusterFileText: clusterFileText) }
             case .addReplica(let ordinal): await addReplica(ordinal, named: adoption.groups.all[ordinal].name)
             case .route: await onEveryLoop { $0.host.route() }
             }
@@ -140,18 +140,20 @@ final class NodeRuntimeHandle: Sendable {
     }
 
     /// Rebinds the ports whose addresses changed. A failure may leave some of them closed.
-    func movePorts(from former: NodeDescription, to next: NodeDescription) async throws(ExitFailure) {
-        do { try await first.eventLoop.flatSubmit { [first] in first.value.movePorts(from: former, to: next) }.get() } catch {
+    func rebindPorts(from former: NodeDescription, to next: NodeDescription) async throws(ExitFailure) {
+        do { try await first.eventLoop.flatSubmit { [first] in first.value.rebindPorts(from: former, to: next) }.get() } catch {
             throw .unavailable("\(error)")
         }
     }
 
-    func show(_ map: StatusDocument.Map, removed: [NodeID: String]) async { await onEveryLoop { $0.show(map, removed: removed) } }
+    func publish(_ map: StatusDocument.Map, removed: [NodeID: String]) async { await onEveryLoop { $0.publish(map, removed: removed) } }
 
-    func mapIsKnown(isDirectoryClaimed: Bool) async { await onEveryLoop { $0.host.mapIsKnown(isDirectoryClaimed: isDirectoryClaimed) } }
+    func clusterMapBecameKnown(isDirectoryClaimed: Bool) async {
+        await onEveryLoop { $0.host.clusterMapBecameKnown(isDirectoryClaimed: isDirectoryClaimed) }
+    }
 
     /// Sets the text that `DECREE CONFIG` returns.
-    func show(fileText: String) async { await onEveryLoop { $0.gateway.clusterFileText = fileText } }
+    func publish(clusterFileText: String) async { await onEveryLoop { $0.gateway.clusterFileText = clusterFileText } }
 
     /// Runs `work` on each loop in turn. The first loop goes first, since it forwards messages to the other loops' groups.
     private func onEveryLoop(_ work: @escaping @Sendable (NodeRuntime) -> Void) async {
@@ -159,14 +161,16 @@ final class NodeRuntimeHandle: Sendable {
     }
 
     func use(_ users: Users, endsWait: Bool = true) -> EventLoopFuture<Void>? {
-        facts.users = users
+        sharedInfo.users = users
         // Hold the lock, so that nothing is submitted to an event loop that has shut down.
         return groups.withLock {
             $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.setUsers(users, releasesHeldCommands: endsWait) }
         }
     }
 
-    func tellPeers(_ notice: NodeNotice) async { try? await first.eventLoop.submit { [first] in first.value.tellPeers(notice) }.get() }
+    func notifyPeers(_ notice: InternalNotification) async {
+        try? await first.eventLoop.submit { [first] in first.value.notifyPeers(notice) }.get()
+    }
 
     func newestMapEpochOfPeers() async -> Int { await askFirstLoop { $0.newestMapEpochOfPeers } ?? 0 }
 
@@ -174,7 +178,7 @@ final class NodeRuntimeHandle: Sendable {
 
     func use(mapIdentity: UInt64) async { await askFirstLoop { $0.use(mapIdentity: mapIdentity) } }
 
-    func heardPeers() async -> Set<NodeID> { await askFirstLoop { $0.heardPeers } ?? [] }
+    func recentlyHeardPeers() async -> Set<NodeID> { await askFirstLoop { $0.recentlyHeardPeers } ?? [] }
 
     /// Runs `question` on the first loop, and returns its result. Returns nil once the node has stopped.
     private func askFirstLoop<Value: Sendable>(_ question: @escaping @Sendable (NodeRuntime) -> Value) async -> Value? {
@@ -186,16 +190,16 @@ final class NodeRuntimeHandle: Sendable {
     /// Collects the node's status and statistics. May be called on any thread.
     func report() -> EventLoopFuture<NodeReport> {
         let report = first.eventLoop.makePromise(of: NodeReport.self)
-        first.eventLoop.execute { [first] in first.value.describer.report(of: first.value.gateway) { report.succeed($0) } }
+        first.eventLoop.execute { [first] in first.value.statusSource.report(of: first.value.gateway) { report.succeed($0) } }
         return report.futureResult
     }
 
     /// Runs `NodeRuntime.checkReadiness` on the first loop. The result is nil if the node is stopping. May be called on any thread.
-    func checkReadiness(doubts: [String: String]) -> EventLoopFuture<Readiness.Gaps?> {
-        let missing: EventLoopPromise<Readiness.Gaps?> = first.eventLoop.makePromise()
+    func checkReadiness(suspectShardReasons: [String: String]) -> EventLoopFuture<Readiness.Failures?> {
+        let missing: EventLoopPromise<Readiness.Failures?> = first.eventLoop.makePromise()
         first.eventLoop.execute { [first] in
             first.value.loop.runPostedWork()
-            first.value.checkReadiness(doubts: doubts) { missing.succeed($0) }
+            first.value.checkReadiness(suspectShardReasons: suspectShardReasons) { missing.succeed($0) }
         }
         return missing.futureResult
     }
@@ -207,17 +211,17 @@ final class NodeRuntimeHandle: Sendable {
         let isOrderly = try? await eventLoop.flatSubmit { [first] in
             let promise = eventLoop.makePromise(of: Bool.self)
             let deadline = eventLoop.scheduleTask(in: Self.stopTimeout) { promise.succeed(false) }
-            first.value.leave { promise.succeed(true) }
+            first.value.drain { promise.succeed(true) }
             return promise.futureResult.always { _ in deadline.cancel() }
         }.get()
-        await end()
+        await shutDownLoops()
         return isOrderly ?? false
     }
 
-    private func end() async {
+    private func shutDownLoops() async {
         for runtime in runtimes { try? await runtime.eventLoop.flatSubmit { runtime.value.stop() }.get() }
         try? await group.shutdownGracefully()
         // Posted work may use the runtimes until it is discarded.
-        withExtendedLifetime(runtimes) { loops.discardPosted() }
+        withExtendedLifetime(runtimes) { loops.discardPostedWork() }
     }
 }

@@ -17,23 +17,23 @@ final class NodeShards: LoopMember {
     weak var host: ShardHost?
     /// This property and the next three are set only on the first loop.
     unowned var transport: PeerTransport?
-    weak var roleStatus: RoleStatus?
-    weak var gaps: UnreachableShardProbe?
+    weak var roleStatusNotifier: RoleStatusNotifier?
+    weak var unreachableShardProbe: UnreachableShardProbe?
     var heartbeats: NodeHeartbeats?
     /// What other loops need to read this loop's replicas directly, by ordinal.
     var sharedReads: [Int: SharedReads] = [:]
 
-    init(_ parts: NodeParts, loop: Loop, members: PerLoop<NodeShards>) {
+    init(_ parts: NodeContext, loop: Loop, members: PerLoop<NodeShards>) {
         self.loop = loop
         self.members = members
         table = GroupTable(parts.groups, loopIndex: loop.index)
-        table.reopening = Set(parts.storage.checks.ordinals.filter(table.owns))
+        table.reopeningOrdinals = Set(parts.storage.closedReplicas.ordinals.filter(table.owns))
         mailbox = parts.mailboxes[loop.index]
         members.add(self, on: loop)
     }
 
     var groups: NodeGroups { table.groups }
-    var owners: [Int] { table.groups.owners }
+    var loopIndexes: [Int] { table.groups.loopIndexes }
     /// Receives the events that belong to no shard.
     var gateway: Gateway? { table.gateway }
     var router: Router? { table.router }
@@ -43,63 +43,63 @@ final class NodeShards: LoopMember {
     /// The servers of the shards that have a replica on this loop.
     var servers: [ShardServer] { table.servers.compactMap(\.self) }
 
-    func load(_ ordinal: Int) -> ShardQueueLengths { table.accesses[ordinal]?.queueLengths ?? .empty }
+    func queueLengths(_ ordinal: Int) -> ShardQueueLengths { table.shardAccesses[ordinal]?.queueLengths ?? .empty }
 
     func server(_ ordinal: Int) -> ShardServer? { table.servers[ordinal] }
-    func access(_ ordinal: Int) -> ShardAccess? { table.accesses[ordinal] }
+    func access(_ ordinal: Int) -> ShardAccess? { table.shardAccesses[ordinal] }
 
     /// Discards a replica's pending completions, once its storage is closed.
-    func isClosed(_ ordinal: Int) { mailbox.discardCompletions(ordinal) }
+    func discardCompletions(_ ordinal: Int) { mailbox.discardCompletions(ordinal) }
 
-    func deliver() {
+    func deliverStorageCompletions() {
         for (ordinal, event) in mailbox.takeCompletions(ofShardsWhere: { table.servers[$0] != nil }) {
             table.servers[ordinal]?.handleStorageEvent(event)
         }
     }
 
     func perform(_ ordinal: Int, _ work: (ShardServer) -> Void) {
-        deliver()
+        deliverStorageCompletions()
         guard let server = table.servers[ordinal] else { return }
         work(server)
-        if mailbox.setAwaitedCompletions(server.awaitedCompletions, ofShard: ordinal) { deliver() }
+        if mailbox.setAwaitedCompletions(server.awaitedCompletions, ofShard: ordinal) { deliverStorageCompletions() }
     }
 
     /// Delivers a peer's message to its shard, on the loop that owns it. Drops the message if the shard is unknown.
     func received(_ envelope: Envelope, _ shard: ShardID) {
         guard let ordinal = table.groups.ordinals[shard] else { return }
-        guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(envelope, shard) } }
+        guard owns(ordinal) else { return forwardUnlessFull(to: loopIndexes[ordinal]) { $0.received(envelope, shard) } }
         loop.runPostedWork()
         table.dispatch(envelope, ordinal) { perform(ordinal) { $0.received(envelope) } }
     }
 
     func received(_ message: ServiceMessage, from node: NodeID, _ shard: ShardID) {
         guard let ordinal = table.groups.ordinals[shard] else { return }
-        guard owns(ordinal) else { return pass(to: owners[ordinal]) { $0.received(message, from: node, shard) } }
+        guard owns(ordinal) else { return forwardUnlessFull(to: loopIndexes[ordinal]) { $0.received(message, from: node, shard) } }
         loop.runPostedWork()
         table.dispatch(message, from: node, ordinal) { perform(ordinal) { $0.received(message, from: node) } }
     }
 
-    func streamsChanged(with nodes: [NodeID]) {
+    func connectedPeersChanged(with nodes: [NodeID]) {
         gateway?.scripts.connectedPeersChanged(to: nodes)
         gateway?.pubSub?.directConnectionsChanged(to: nodes)
         onEveryLoop { shards in
-            shards.table.nodesWithStreams = nodes
-            for ordinal in shards.owners.indices where shards.owns(ordinal) {
+            shards.table.connectedPeers = nodes
+            for ordinal in shards.loopIndexes.indices where shards.owns(ordinal) {
                 shards.perform(ordinal) { $0.connectedPeersChanged(with: nodes) }
             }
         }
     }
 
-    func streamClosed(to node: NodeID) {
+    func peerConnectionClosed(to node: NodeID) {
         onEveryLoop { shards in
-            for ordinal in shards.owners.indices where shards.owns(ordinal) {
+            for ordinal in shards.loopIndexes.indices where shards.owns(ordinal) {
                 shards.perform(ordinal) { $0.peerConnectionClosed(to: node) }
             }
         }
     }
 
     /// Forwards a peer message to another loop. It is dropped if that loop's inbox is full, and the sender retries.
-    func pass(to index: Int, _ work: @escaping @Sendable (NodeShards) -> Void) {
+    func forwardUnlessFull(to index: Int, _ work: @escaping @Sendable (NodeShards) -> Void) {
         if !loop.all.isFull(index) { on(index, work) }
     }
 
@@ -109,19 +109,19 @@ final class NodeShards: LoopMember {
             switch message {
             case .published(let publication): publication.channel.count + publication.payload.count
             case .script(let bytes), .pubSub(let bytes): bytes.count
-            case .scriptsForgotten, .scriptsKilled: 0
+            case .scriptsFlushed, .scriptsKilled: 0
             }
         on(LoopPlacement.first, byteCount: byteCount) { $0.transport?.send(message) }
     }
 
-    func identifyCluster(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.clusterIdentity = checksum } }
+    func setClusterIdentity(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.clusterIdentity = checksum } }
 
-    func identifyMap(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.mapGenesis = checksum } }
+    func setMapGenesis(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.mapGenesis = checksum } }
 
-    func rolesChanged() { on(LoopPlacement.first) { $0.roleStatus?.changed() } }
+    func rolesChanged() { on(LoopPlacement.first) { $0.roleStatusNotifier?.scheduleNotification() } }
 
     /// Hands over the leadership of the shards on all loops.
-    func handOver(completion: @escaping () -> Void) {
+    func handOverAllLeadership(completion: @escaping () -> Void) {
         askEveryLoop { (shards, done: @escaping (()) -> Void) in
             var leftCount = shards.servers.count
             if leftCount == 0 { done(()) }

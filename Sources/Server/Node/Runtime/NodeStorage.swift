@@ -38,55 +38,55 @@ final class NodeStorage: Sendable {
         let mailboxes: [StorageMailbox]
         let cacheBudget: CacheBudget
         let writeBudget = WriteMemoryBudget(memoryLimit: MemoryLimit.ofProcess.byteCount)
-        let batchPace = BatchWritePacer()
-        let expiredTotals = KeyExpiryStatistics()
+        let batchWritePacer = BatchWritePacer()
+        let keyExpiryStatistics = KeyExpiryStatistics()
         let snapshotRegistry = SnapshotRegistry()
-        let checks = TableChecks()
+        let closedReplicas = ClosedReplicas()
         let log: Logger
 
         var folders: ReplicaFolders { ReplicaFolders(in: directory) }
 
         /// How many shards the map assigns to this node.
-        func assignedCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
+        func assignedShardCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
 
         /// Decides at startup how to open a replica, without changing its files. Nil if it needs a long check, or space for a repair.
-        func decideAtStart(_ ordinal: Int, of groups: NodeGroups) throws(StorageError) -> StartVerdict? {
+        func inspectAtStartup(_ ordinal: Int, of groups: NodeGroups) throws(StorageError) -> StartupPlan? {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
-                return try replicaDirectory(of: shard, in: groups.cluster).decideStart(
-                    environment(groups.cluster, supervisor: startupCheckHandler(of: ordinal, groups)))
+                return try replicaDirectory(of: shard, in: groups.cluster).planStartup(
+                    environment(groups.cluster, progressHandler: startupCheckHandler(of: ordinal, groups)))
             } catch {
                 guard !shard.isMap, error.kind == .interrupted || error.kind == .full else { throw error }
-                if error.kind == .full { checks.add(ordinal, table: nil) }
+                if error.kind == .full { closedReplicas.add(ordinal, table: nil) }
                 return nil
             }
         }
 
         /// Opens a replica at startup. Returns nil if the replica was quarantined, or needs a long check.
-        func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, verdict: StartVerdict?)
+        func openAtStartup(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, verdict: StartupPlan?)
             throws(StorageError) -> Replica?
         {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
-                return try open(ordinal, of: groups, queues, verdict: verdict, supervisor: startupCheckHandler(of: ordinal, groups))
+                return try open(ordinal, of: groups, queues, verdict: verdict, progressHandler: startupCheckHandler(of: ordinal, groups))
             } catch {
                 guard error.wasDetectedInAdvance, !shard.isMap else {
-                    if error.kind == .interrupted || trySetAside(shard, of: groups.cluster, after: error) { return nil }
+                    if error.kind == .interrupted || tryQuarantine(shard, of: groups.cluster, after: error) { return nil }
                     throw error
                 }
-                checks.add(ordinal, table: nil)
+                closedReplicas.add(ordinal, table: nil)
                 return nil
             }
         }
 
         /// Returns the handler that defers long checks. Nil for the map: the node can't serve without the map, so it waits for that check.
         private func startupCheckHandler(of ordinal: Int, _ groups: NodeGroups) -> StorageEnvironment.IntegrityCheckHandler? {
-            groups.all[ordinal].isMap ? nil : checks.startupCheckHandler(of: ordinal)
+            groups.all[ordinal].isMap ? nil : closedReplicas.startupCheckHandler(of: ordinal)
         }
 
         /// Quarantines a damaged replica, if that is allowed. Returns true if an empty replica may now replace it.
-        func trySetAside(_ shard: ShardDescription, of cluster: ClusterDescription, after error: StorageError) -> Bool {
-            guard error.kind == .damaged, folders.setsAside(damaged: shard, of: cluster) else { return false }
+        func tryQuarantine(_ shard: ShardDescription, of cluster: ClusterDescription, after error: StorageError) -> Bool {
+            guard error.kind == .damaged, folders.shouldQuarantine(damaged: shard, of: cluster) else { return false }
             do throws(StorageError) {
                 let path = try folders.quarantine(shard)
                 NodeLog.of(shard.name, log).error("\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
@@ -99,13 +99,13 @@ final class NodeStorage: Sendable {
 
         /// Keeps a damaged replica closed until the next start.
         func stop(_ ordinal: Int, _ shard: ShardDescription, after error: StorageError) {
-            checks.recordStop(of: ordinal, because: error.description)
+            closedReplicas.recordStop(of: ordinal, because: error.description)
             NodeLog.of(shard.name, log).error("only this shard stops here. Stop the node before you repair it. \(error)")
         }
 
         func open(
-            _ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil, verdict: StartVerdict? = nil,
-            supervisor: StorageEnvironment.IntegrityCheckHandler?
+            _ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil, verdict: StartupPlan? = nil,
+            progressHandler: StorageEnvironment.IntegrityCheckHandler?
         ) throws(StorageError) -> Replica {
             let (cluster, shard) = (groups.cluster, groups.all[ordinal])
             // Keep the map's folder private, since it holds the password hashes of ACL SETUSER. If this fails, `open` reports why.
@@ -113,9 +113,9 @@ final class NodeStorage: Sendable {
             let files = try replicaDirectory(of: shard, in: cluster, isWitness: isWitness).open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader,
-                handlers: handlers(ordinal, shard, mailboxes[groups.owners[ordinal]]),
+                handlers: handlers(ordinal, shard, mailboxes[groups.loopIndexes[ordinal]]),
                 nodeNames: Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) }), verdict: verdict,
-                environment: environment(cluster, supervisor: supervisor), random: { UInt64.random(in: .min ... .max) })
+                environment: environment(cluster, progressHandler: progressHandler), random: { UInt64.random(in: .min ... .max) })
             return Replica(shard: shard, files: files, queues: queues)
         }
 
@@ -125,27 +125,28 @@ final class NodeStorage: Sendable {
             var replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
                 createsReplicaAsWitness: isWitness ?? shard.witnesses.contains(node.id))
-            replica.replacesLostReplica = folders.held.contains(shard.name)
+            replica.replacesLostReplica = folders.membershipMarkers.contains(shard.name)
             return replica
         }
 
-        private func environment(_ cluster: ClusterDescription, supervisor: StorageEnvironment.IntegrityCheckHandler?) -> StorageEnvironment
+        private func environment(_ cluster: ClusterDescription, progressHandler: StorageEnvironment.IntegrityCheckHandler?)
+            -> StorageEnvironment
         {
             var limits = StorageLimits()
             limits.logBytesMax = cluster.settings.logBytesMax
             limits.snapshotsKeptMax = cluster.settings.snapshotsMax
             limits.setDiskReserve(UInt64(cluster.settings.diskReserveBytes))
             limits.shrinkToFit(cacheBudget)
-            let replicaCount = assignedCount(in: cluster)
+            let replicaCount = assignedShardCount(in: cluster)
             limits.tune(forReplicaCount: replicaCount)
             writeBudget.divide(amongReplicas: replicaCount)
             limits.shrinkToFit(writeBudget)
             var environment = StorageEnvironment.onRealFileSystem(limits: limits, cacheBudget: cacheBudget)
-            environment.batchWritePacer = batchPace
+            environment.batchWritePacer = batchWritePacer
             environment.writeMemoryBudget = writeBudget
-            environment.keyExpiryStatistics = expiredTotals
+            environment.keyExpiryStatistics = keyExpiryStatistics
             environment.snapshotRegistry = snapshotRegistry
-            environment.onIntegrityCheckProgress = supervisor
+            environment.onIntegrityCheckProgress = progressHandler
             return environment
         }
 
@@ -170,28 +171,28 @@ final class NodeStorage: Sendable {
     private let opener: Opener
     private let lock: NodeDirectoryLock
     /// When this process got the lock. Any earlier process that held the lock had ended by then.
-    let lockedAt: Instant
+    let directoryLockedAt: Instant
     private let threads: StorageThreads
     private let replicas: Mutex<[Int: Replica]>
-    private let tableFailures = Atomic(0)
+    private let rebuildCounter = Atomic(0)
     /// Serializes the addition and removal of replicas.
-    private let changes = DispatchQueue(label: "decree.replicas")
+    private let replicaChangeQueue = DispatchQueue(label: "decree.replicas")
 
-    var checks: TableChecks { opener.checks }
-    var expiredTotals: KeyExpiryStatistics { opener.expiredTotals }
+    var closedReplicas: ClosedReplicas { opener.closedReplicas }
+    var keyExpiryStatistics: KeyExpiryStatistics { opener.keyExpiryStatistics }
     var writeBudget: WriteMemoryBudget { opener.writeBudget }
 
     init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
         self.directory = directory
         let memory = MemoryLimit.ofProcess
-        NonblockingReads.allowReadAround(byteCount: memory.usableBytes)
+        NonblockingReads.setPrefetchBudget(byteCount: memory.usableBytes)
         let cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes ?? memory.defaultCacheBytes)
 
         do throws(StorageError) {
             lock = try NodeDirectoryLock(directory: directory)
-            lockedAt = BootClock.now
+            directoryLockedAt = BootClock.now
             ReplicaFolders(in: directory).finishDeletions()
-            try Self.checkFits(directory, groups.cluster)
+            try Self.checkDirectoryMatchesCluster(directory, groups.cluster)
             try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
             opener = Opener(
@@ -204,17 +205,17 @@ final class NodeStorage: Sendable {
 
     /// Opens in parallel the replicas that the cluster file assigns to the node, and those that are already on disk. Creates new replicas
     /// only after the cluster file has passed the range check. Otherwise a refused file would leave directories behind, and the node could
-    /// not start with the previous cluster file either (`checkFits`).
+    /// not start with the previous cluster file either (`checkDirectoryMatchesCluster`).
     private static func openAll(_ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads) throws(StorageError) -> [Int: Replica] {
         let directory = opener.directory
         let node = opener.node
         let log = opener.log
         var replicas: [Int: Replica] = [:]
         var damages: [(ordinal: Int, error: StorageError)] = []
-        func openEach(_ ordinals: [Int], _ verdicts: [Int: StartVerdict] = [:]) throws(StorageError) {
+        func openEach(_ ordinals: [Int], _ verdicts: [Int: StartupPlan] = [:]) throws(StorageError) {
             let queues = ordinals.map { _ in threads.makeQueues() }
-            let opened = threads.forEachLedger(queues) { (index) throws(StorageError) in
-                try opener.openAtStart(ordinals[index], of: groups, queues[index], verdict: verdicts[ordinals[index]])
+            let opened = threads.runOnLedgerThreads(queues) { (index) throws(StorageError) in
+                try opener.openAtStartup(ordinals[index], of: groups, queues[index], verdict: verdicts[ordinals[index]])
             }
             for (index, result) in opened.enumerated() {
                 if case .success(let replica?) = result { replicas[ordinals[index]] = replica } else { queues[index].stop() }
@@ -226,18 +227,18 @@ final class NodeStorage: Sendable {
         }
         let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
         do throws(StorageError) {
-            try recordLosses(of: groups.cluster, opener)
+            try recordLostReplicas(of: groups.cluster, opener)
             let shardCount = ordinals.count { !groups.all[$0].isMap }
             let stored = ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") }
-            let (verdicts, refusals) = try decideAll(stored, shardCount: shardCount, groups, opener, threads)
-            for (ordinal, error) in refusals where !opener.trySetAside(groups.all[ordinal], of: groups.cluster, after: error) {
+            let (verdicts, refusals) = try inspectAllReplicas(stored, shardCount: shardCount, groups, opener, threads)
+            for (ordinal, error) in refusals where !opener.tryQuarantine(groups.all[ordinal], of: groups.cluster, after: error) {
                 guard !groups.all[ordinal].isMap else { throw error }
                 damages.append((ordinal, error))
             }
             try openEach(verdicts.keys.sorted(), verdicts)
             if let first = damages.first, damages.count == shardCount { throw first.error }
             for (ordinal, error) in damages { opener.stop(ordinal, groups.all[ordinal], after: error) }
-            let postponed = opener.checks.ordinals
+            let postponed = opener.closedReplicas.ordinals
             do throws(StorageError) {
                 var stored: [ShardID: StoredKeyLookup?] = [:]
                 for ordinal in ordinals where replicas[ordinal]?.files.ledgerState.identity.incarnation.isWitness != true {
@@ -260,7 +261,7 @@ final class NodeStorage: Sendable {
             }
             try openEach(ordinals.filter { replicas[$0] == nil && !postponed.contains($0) })
             if let failed = damages.first(where: { !postponed.contains($0.ordinal) }) { throw failed.error }
-            hold(replicas.values.filter(\.hasBeenMember).map(\.shard), opener)
+            recordMembership(replicas.values.filter(\.hasBeenMember).map(\.shard), opener)
             return replicas
         } catch {
             for replica in replicas.values { replica.close() }
@@ -271,14 +272,17 @@ final class NodeStorage: Sendable {
 
     /// Inspects all replicas before writing to any, so that a failed start leaves the files untouched. Returns the verdicts, and the damage
     /// errors that do not prevent the start.
-    private static func decideAll(_ ordinals: [Int], shardCount: Int, _ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads)
-        throws(StorageError) -> (verdicts: [Int: StartVerdict], refusals: [(ordinal: Int, error: StorageError)])
+    private static func inspectAllReplicas(
+        _ ordinals: [Int], shardCount: Int, _ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads
+    )
+        throws(StorageError) -> (verdicts: [Int: StartupPlan], refusals: [(ordinal: Int, error: StorageError)])
     {
         let queues = ordinals.map { _ in threads.makeQueues() }
-        let results = threads.forEachLedger(queues) { (index) throws(StorageError) in try opener.decideAtStart(ordinals[index], of: groups)
+        let results = threads.runOnLedgerThreads(queues) { (index) throws(StorageError) in
+            try opener.inspectAtStartup(ordinals[index], of: groups)
         }
         for own in queues { own.stop() }
-        var verdicts: [Int: StartVerdict] = [:]
+        var verdicts: [Int: StartupPlan] = [:]
         var refusals: [(ordinal: Int, error: StorageError)] = []
         for (ordinal, result) in zip(ordinals, results) {
             switch result {
@@ -287,29 +291,29 @@ final class NodeStorage: Sendable {
             case .failure(let error): throw error
             }
         }
-        let stopped = refusals.filter { !opener.folders.setsAside(damaged: groups.all[$0.ordinal], of: groups.cluster) }
+        let stopped = refusals.filter { !opener.folders.shouldQuarantine(damaged: groups.all[$0.ordinal], of: groups.cluster) }
         if let map = stopped.first(where: { groups.all[$0.ordinal].isMap }) { throw map.error }
         if let first = stopped.first, stopped.count == shardCount { throw first.error }
         return (verdicts, refusals)
     }
 
     /// Records the lost replicas before their replacements are created. Throws if one was its shard's only replica.
-    private static func recordLosses(of cluster: ClusterDescription, _ opener: Opener) throws(StorageError) {
-        let held = opener.folders.held
-        let missing = held.lost(by: opener.node.name)
+    private static func recordLostReplicas(of cluster: ClusterDescription, _ opener: Opener) throws(StorageError) {
+        let membershipMarkers = opener.folders.membershipMarkers
+        let missing = membershipMarkers.lostShardNames(by: opener.node.name)
         guard !missing.isEmpty else { return }
-        try held.add(missing)
-        let lost = try opener.folders.lost(of: cluster, at: opener.node)
-        for name in lost {
+        try membershipMarkers.add(missing)
+        let lostShardNames = try opener.folders.lostShardNames(of: cluster, at: opener.node)
+        for name in lostShardNames {
             NodeLog.of(name, opener.log).warning("\(opener.directory)/\(name) is missing: an empty replica takes its place")
         }
-        for name in missing where !lost.contains(name) { try held.remove(name) }
+        for name in missing where !lostShardNames.contains(name) { try membershipMarkers.remove(name) }
     }
 
-    /// Records the shards in `HeldReplicas`. A failure, such as a full disk, is only logged, and the next start tries again.
-    private static func hold(_ shards: [ShardDescription], _ opener: Opener) {
+    /// Records the shards in `ReplicaMembershipMarkers`. A failure, such as a full disk, is only logged, and the next start tries again.
+    private static func recordMembership(_ shards: [ShardDescription], _ opener: Opener) {
         do throws(StorageError) {
-            try opener.folders.held.add(shards.filter { !$0.isMap }.map(\.name))
+            try opener.folders.membershipMarkers.add(shards.filter { !$0.isMap }.map(\.name))
         } catch {
             opener.log.warning("a start would not notice the loss of a shard's directory: \(error)")
         }
@@ -323,14 +327,15 @@ final class NodeStorage: Sendable {
     private static func hasReplica(of shard: ShardDescription, _ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription)
         -> Bool
     {
-        ShardHost.opensAtStart(shard, of: cluster, at: node.id, isOnDisk: ReplicaPaths.isReplica("\(directory)/\(shard.folder)"))
+        ShardHost.opensReplicaAtStartup(shard, of: cluster, at: node.id, isOnDisk: ReplicaPaths.isReplica("\(directory)/\(shard.folder)"))
     }
 
     func replica(ofShard ordinal: Int) -> OpenReplica? { replicas.withLock { $0[ordinal]?.files } }
 
     /// What each ledger held when it was opened. Nil while a replica has yet to open.
-    var openedLedgers: [LedgerState]? {
-        checks.ordinals.allSatisfy { checks.stopReason(of: $0) != nil } ? replicas.withLock { $0.values.map(\.files.ledgerState) } : nil
+    var ledgerStatesAtOpen: [LedgerState]? {
+        closedReplicas.ordinals.allSatisfy { closedReplicas.stopReason(of: $0) != nil }
+            ? replicas.withLock { $0.values.map(\.files.ledgerState) } : nil
     }
 
     /// How long the commits of each shard's ledger took, by the shard's name.
@@ -345,17 +350,17 @@ final class NodeStorage: Sendable {
         ofShard ordinal: Int, of groups: NodeGroups, isWitness: Bool,
         completion: @escaping @Sendable (Result<Void, StorageError>) -> Void
     ) {
-        changes.async { [self] in
-            completion(Result { () throws(StorageError) in _ = try open(ordinal, of: groups, isWitness: isWitness, supervisor: nil) })
+        replicaChangeQueue.async { [self] in
+            completion(Result { () throws(StorageError) in _ = try open(ordinal, of: groups, isWitness: isWitness, progressHandler: nil) })
         }
     }
 
-    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool?, supervisor: StorageEnvironment.IntegrityCheckHandler?)
+    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool?, progressHandler: StorageEnvironment.IntegrityCheckHandler?)
         throws(StorageError) -> Replica
     {
         let queues = threads.makeQueues()
         do throws(StorageError) {
-            let replica = try opener.open(ordinal, of: groups, queues, isWitness: isWitness, supervisor: supervisor)
+            let replica = try opener.open(ordinal, of: groups, queues, isWitness: isWitness, progressHandler: progressHandler)
             replicas.withLock { $0[ordinal] = replica }
             return replica
         } catch {
@@ -365,12 +370,12 @@ final class NodeStorage: Sendable {
     }
 
     /// How many tables and ledgers were rebuilt since the process started. A passed check, as after a `VACUUM`, does not count.
-    var tableFailureCount: Int { tableFailures.load(ordering: .relaxed) }
+    var rebuildCount: Int { rebuildCounter.load(ordering: .relaxed) }
 
     /// Closes a replica whose table or ledger has failed. Calls `completion` on another thread.
     func closeReplica(ofShard ordinal: Int, completion: @escaping @Sendable () -> Void) {
-        changes.async { [self] in
-            checks.add(ordinal, table: replica(ofShard: ordinal)?.table.path)
+        replicaChangeQueue.async { [self] in
+            closedReplicas.add(ordinal, table: replica(ofShard: ordinal)?.table.path)
             replicas.withLock { $0.removeValue(forKey: ordinal) }?.close()
             completion()
         }
@@ -379,15 +384,15 @@ final class NodeStorage: Sendable {
     /// Reopens a closed replica's files. Calls `completion` on another thread, unless the node stops meanwhile.
     func reopenReplica(ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (ReopeningResult) -> Void) {
         let shard = groups.all[ordinal]
-        if checks.stopReason(of: ordinal) != nil { return completion(.stopped) }
+        if closedReplicas.stopReason(of: ordinal) != nil { return completion(.stopped) }
         // Exit if the ledger has vanished, since reopening would silently create an empty replica.
         let ledgerPath = opener.folders.path(of: shard) + "/ledger.sqlite"
         if access(ledgerPath, F_OK) != 0 {
             opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) disappeared while in use: put it back, and start again"))
         }
-        checks.enqueue { [self] in
+        closedReplicas.enqueue { [self] in
             let result = reopen(ordinal, of: groups)
-            if !checks.isStopping { completion(result) }
+            if !closedReplicas.isStopping { completion(result) }
         }
     }
 
@@ -395,20 +400,21 @@ final class NodeStorage: Sendable {
         let shard = groups.all[ordinal]
         let log = NodeLog.of(shard.name, opener.log)
         do throws(StorageError) {
-            let replica = try open(ordinal, of: groups, isWitness: nil, supervisor: checks.supervisor(of: ordinal, log: log))
-            if checks.hasRebuilt(ordinal, nowUsing: replica.files.table.path) { tableFailures.add(1, ordering: .relaxed) }
-            checks.remove(ordinal)
-            if replica.hasBeenMember { hold(shard: ordinal) }
-            Self.describe(replica.files, of: groups.cluster, to: log)
+            let replica = try open(
+                ordinal, of: groups, isWitness: nil, progressHandler: closedReplicas.progressHandler(of: ordinal, log: log))
+            if closedReplicas.hasRebuilt(ordinal, nowUsing: replica.files.table.path) { rebuildCounter.add(1, ordering: .relaxed) }
+            closedReplicas.remove(ordinal)
+            if replica.hasBeenMember { recordMembership(shard: ordinal) }
+            Self.logReplicaState(replica.files, of: groups.cluster, to: log)
             return .opened
         } catch {
             switch error.kind {
             case .interrupted: return .postponed
             case .busy, .full:
-                checks.recordBlocker(of: ordinal, String(error.cause))
+                closedReplicas.recordBlocker(of: ordinal, String(error.cause))
                 log.warning("\(error.cause); the replica tries again")
                 return .postponed
-            case .damaged where opener.trySetAside(shard, of: groups.cluster, after: error): return reopen(ordinal, of: groups)
+            case .damaged where opener.tryQuarantine(shard, of: groups.cluster, after: error): return reopen(ordinal, of: groups)
             case .damaged where !shard.isMap && hasWorkingShard(besides: ordinal, of: groups):
                 opener.stop(ordinal, shard, after: error)
                 return .stopped
@@ -418,36 +424,36 @@ final class NodeStorage: Sendable {
     }
 
     private func hasWorkingShard(besides ordinal: Int, of groups: NodeGroups) -> Bool {
-        // A replica is listed in `checks` from when it closes until it is open again.
-        let closed = checks.ordinals.filter { checks.stopReason(of: $0) == nil }
+        // A replica is listed in `closedReplicas` from when it closes until it is open again.
+        let closed = closedReplicas.ordinals.filter { closedReplicas.stopReason(of: $0) == nil }
         return (closed + replicas.withLock { Array($0.keys) }).contains { $0 != ordinal && $0 != groups.ordinal(ClusterDescription.mapID) }
     }
 
     /// Records that a replica has become a member of its group.
-    func hold(shard ordinal: Int) {
-        changes.async { [self] in
-            if let shard = replicas.withLock({ $0[ordinal]?.shard }) { Self.hold([shard], opener) }
+    func recordMembership(shard ordinal: Int) {
+        replicaChangeQueue.async { [self] in
+            if let shard = replicas.withLock({ $0[ordinal]?.shard }) { Self.recordMembership([shard], opener) }
         }
     }
 
-    func canSetAside(_ shard: ShardDescription) -> Bool { opener.folders.canSetAside(shard) }
+    func canQuarantine(_ shard: ShardDescription) -> Bool { opener.folders.canQuarantine(shard) }
 
     /// Closes a replica, and deletes or quarantines its files. Calls `completion` on another thread.
     func removeReplica(
         ofShard ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void
     ) {
-        changes.async { [self] in
+        replicaChangeQueue.async { [self] in
             let (shard, replica) = (groups.all[ordinal], replicas.withLock { $0.removeValue(forKey: ordinal) })
-            guard replica != nil || checks.stopReason(of: ordinal) != nil else { return completion(.success(())) }
+            guard replica != nil || closedReplicas.stopReason(of: ordinal) != nil else { return completion(.success(())) }
             replica?.close()
             // Redivide the write budget. Open replicas that the map no longer assigns here keep their share until they are removed too.
             let remaining = replicas.withLock { Array($0.values) }
             let openCount = remaining.count { !$0.shard.isMap }
-            writeBudget.divide(amongReplicas: max(openCount, opener.assignedCount(in: groups.cluster)))
+            writeBudget.divide(amongReplicas: max(openCount, opener.assignedShardCount(in: groups.cluster)))
             let result = Result { () throws(StorageError) in
                 guard keepsFiles else { return try opener.folders.delete(shard) }
                 let path = try opener.folders.quarantine(shard)
-                checks.remove(ordinal)
+                closedReplicas.remove(ordinal)
                 let what = replica == nil ? "the damaged replica" : "the group has replaced this replica, which"
                 NodeLog.of(shard.name, opener.log).warning("\(what) is set aside in \(path)")
             }
@@ -457,23 +463,23 @@ final class NodeStorage: Sendable {
 
     /// Deletes the files of a shard that this process never opened. Calls `completion` on another thread.
     func removeFolder(of shard: ShardDescription, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
-        changes.async { [self] in completion(Result { () throws(StorageError) in try opener.folders.delete(shard) }) }
+        replicaChangeQueue.async { [self] in completion(Result { () throws(StorageError) in try opener.folders.delete(shard) }) }
     }
 
     /// Logs the state of each replica, and warns if it does not vote.
-    func describe(_ cluster: ClusterDescription, to log: Logger) {
-        for path in ReplicaPaths.setAside(in: directory) {
+    func logReplicaState(_ cluster: ClusterDescription, to log: Logger) {
+        for path in ReplicaPaths.quarantinedFolders(in: directory) {
             log.warning("\(path) has a replica that was set aside: keep it until decree status --check passes")
         }
         for shard in cluster.removedShards where ReplicaPaths.isReplica("\(directory)/\(shard.folder)") {
             NodeLog.of(shard.name, log).notice("the shard has been removed: the next decree apply deletes its files here")
         }
         for (ordinal, shard) in cluster.shards.enumerated() {
-            if let replica = replica(ofShard: ordinal) { Self.describe(replica, of: cluster, to: NodeLog.of(shard.name, log)) }
+            if let replica = replica(ofShard: ordinal) { Self.logReplicaState(replica, of: cluster, to: NodeLog.of(shard.name, log)) }
         }
     }
 
-    private static func describe(_ replica: OpenReplica, of cluster: ClusterDescription, to log: Logger) {
+    private static func logReplicaState(_ replica: OpenReplica, of cluster: ClusterDescription, to log: Logger) {
         let identity = replica.ledgerState.identity
         log.notice(
             """
@@ -489,9 +495,9 @@ final class NodeStorage: Sendable {
 
     /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
     func close() {
-        checks.interrupt()
-        checks.waitForReopenings()
-        changes.sync {
+        closedReplicas.interrupt()
+        closedReplicas.waitForReopenings()
+        replicaChangeQueue.sync {
             for replica in replicas.withLock({ $0.values }) { replica.close() }
         }
         threads.stop()
@@ -500,13 +506,13 @@ final class NodeStorage: Sendable {
 
     /// Refuses a directory that holds an unfinished restore, a second cluster, or a replica of a shard that the cluster file does not list.
     /// Otherwise a shard that was renamed in the cluster file would silently start empty, and a removed shard would be forgotten.
-    static func checkFits(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
+    static func checkDirectoryMatchesCluster(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
         try UnfinishedRestoreMarker.checkIsAbsent(in: directory)
-        try SecondCluster.checkIsUnmarked(directory)
-        let held = HeldReplicas(in: directory)
-        try held.checkIsReadable()
+        try SecondCluster.checkNoMarkerExists(directory)
+        let membershipMarkers = ReplicaMembershipMarkers(in: directory)
+        try membershipMarkers.checkIsReadable()
         let names = try FileLookup.names(in: directory)
-        for name in names where held.contains(name) { _ = try FileLookup.names(in: "\(directory)/\(name)") }
+        for name in names where membershipMarkers.contains(name) { _ = try FileLookup.names(in: "\(directory)/\(name)") }
         let known = Set((cluster.shards + cluster.removedShards).map(\.name))
         let isReplica = { (name: String) in ReplicaPaths.hasLedger("\(directory)/\(name)") }
         guard let other = names.sorted().first(where: { !known.contains($0) && isReplica($0) }) else { return }

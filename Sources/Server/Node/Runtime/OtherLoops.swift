@@ -7,13 +7,15 @@ import DecreeTransport
 import NIOCore
 
 extension NodeShards: OtherLoopsPort {
-    func makeProxy(_ ordinal: Int) -> any CommandExecutor { ShardOnOtherLoop(ordinal, from: self) }
+    func makeProxyExecutor(_ ordinal: Int) -> any CommandExecutor { ShardOnOtherLoop(ordinal, from: self) }
 
-    func askOwner(
+    func runOnOwningLoop(
         of ordinal: Int, _ work: @escaping @Sendable (ShardHost, @escaping (AdministrationReply) -> Void) -> Void,
         completion: @escaping (AdministrationReply) -> Void
     ) {
-        ask(owners[ordinal], { owner, answer in if let host = owner.host { work(host, answer) } }, completion: completion)
+        ask(
+            loopIndexes[ordinal], { ownerLoopIndex, answer in if let host = ownerLoopIndex.host { work(host, answer) } },
+            completion: completion)
     }
 }
 
@@ -31,11 +33,11 @@ final class SharedReads: Sendable {
 /// A router's proxy for a shard that another event loop owns. Commands reach the shard in order.
 final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     private let ordinal: Int
-    private let owner: Int
+    private let ownerLoopIndex: Int
     private unowned let shards: NodeShards
     /// Whether this node has the shard's table. Cached from the latest reply, since only the owning loop may query the shard.
     private(set) var hasLocalTable: Bool = false
-    private var reads: SharedReads?
+    private var sharedReads: SharedReads?
 
     // Always empty: the loop that owns the shard reports its waiting commands.
     var waitingCommands: [WaitingCommand] { [] }
@@ -43,30 +45,30 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     init(_ ordinal: Int, from shards: NodeShards) {
         self.ordinal = ordinal
         self.shards = shards
-        owner = shards.owners[ordinal]
+        ownerLoopIndex = shards.loopIndexes[ordinal]
     }
 
     /// Runs the command on the owning loop. It inlines `ask` to save closures, since most of a node's commands take this path.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let loop = shards.loop
         let caller = NIOLoopBound(Caller(shard: self, completion: completion), eventLoop: loop.eventLoop)
-        loop.post(to: owner) { [members = shards.members, origin = loop.index, owner, ordinal] in
-            let there = members[owner]
+        loop.post(to: ownerLoopIndex) { [members = shards.members, origin = loop.index, ownerLoopIndex, ordinal] in
+            let there = members[ownerLoopIndex]
             let executor = there.table.executors[ordinal]
             executor.execute(command, isLocal: isLocal, connection: connection) {
-                [loop = there.loop, hasTable = executor.hasLocalTable, reads = there.sharedReads[ordinal]]
+                [loop = there.loop, hasTable = executor.hasLocalTable, sharedReads = there.sharedReads[ordinal]]
                 reply
                 in
                 loop.post(to: origin) {
                     caller.value.shard.hasLocalTable = hasTable
-                    caller.value.shard.reads = reads
+                    caller.value.shard.sharedReads = sharedReads
                     caller.value.completion(reply)
                 }
             }
         }
     }
 
-    func tableForLeaseReads() -> LeasedTable? { reads.flatMap { $0.lease.leasedTableIfValid(wrapping: $0.table, self) } }
+    func tableForLeaseReads() -> LeasedTable? { sharedReads.flatMap { $0.lease.leasedTableIfValid(wrapping: $0.table, self) } }
 
     /// Holds the completion in a struct. A closure passed directly as a generic argument would be wrapped in another closure.
     private struct Caller {
@@ -78,7 +80,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     func setKeyChangeReporting(_ isWanted: Bool) {}
 
     func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
-        shards.ask(owner, { [ordinal] in $0.table.executors[ordinal].administer(task, completion: $1) }, completion: completion)
+        shards.ask(ownerLoopIndex, { [ordinal] in $0.table.executors[ordinal].administer(task, completion: $1) }, completion: completion)
     }
 }
 
@@ -89,11 +91,11 @@ final class TransportOnOtherLoop: NetworkPort {
     init(from shards: NodeShards) { self.shards = shards }
 
     func send(_ envelope: Envelope, shard: ShardID) {
-        shards.pass(to: LoopPlacement.first) { $0.transport?.send(envelope, shard: shard) }
+        shards.forwardUnlessFull(to: LoopPlacement.first) { $0.transport?.send(envelope, shard: shard) }
     }
 
     func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) {
-        shards.pass(to: LoopPlacement.first) { $0.transport?.send(message, to: node, shard: shard) }
+        shards.forwardUnlessFull(to: LoopPlacement.first) { $0.transport?.send(message, to: node, shard: shard) }
     }
 
     func flush() { shards.loop.wakeReceivers() }

@@ -34,5 +34,5 @@ struct ProcessRequests {
     }
 
     /// Lets a second signal end the process immediately.
-    func endProcessOnNext() { signals.release() }
+    func exitOnNextSignal() { signals.release() }
 }

@@ -24,12 +24,12 @@ package enum ProcessSetup {
         }
     }
 
-    package static func endOnSignals() { DefaultSignals.install() }
+    package static func installDefaultSignalHandlers() { DefaultSignals.install() }
 
     /// Exits with a one-line error if the process can't start the threads that it would hang without. Must run before the first `await`.
     package static func requireThreads() {
         // Two more threads watch signals and standard input.
-        do throws(ExitFailure) { try ThreadReservation.keeping(ThreadReservation.countForDispatch + 2) {} } catch {
+        do throws(ExitFailure) { try ThreadReservation.withReservedThreads(ThreadReservation.dispatchThreadCount + 2) {} } catch {
             // Write directly, since `LineOutput` needs a thread itself.
             try? FileHandle.standardError.write(contentsOf: Data((LogLine.of(error) + "\n").utf8))
             exit(error.code)

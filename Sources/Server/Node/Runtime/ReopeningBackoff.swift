@@ -3,14 +3,14 @@ package import DecreePaxos
 /// Backoff for reopening a replica whose table keeps failing. Each reopening may read the whole table, or fetch a snapshot.
 package struct ReopeningBackoff {
     /// How many reopenings have no delay. Someone in the `sqlite3` shell may change a table a few times in a row.
-    private static let undelayedCount = 3
+    private static let immediateRetryCount = 3
     private static let firstDelay = TimeSpan.milliseconds(250)
     private static let doublingsMax = 7
     /// The count resets after this long without a failure.
-    private static let memory = TimeSpan.milliseconds(60_000)
+    private static let resetInterval = TimeSpan.milliseconds(60_000)
 
     private var count = 0
-    private var lastAt = Instant.zero
+    private var lastReopenedAt = Instant.zero
     private var slotBeforeOversizedBatch: Slot?
 
     package init() {}
@@ -22,11 +22,11 @@ package struct ReopeningBackoff {
     }
 
     mutating func nextDelay(at now: Instant) -> TimeSpan {
-        if now - lastAt > Self.memory { count = 0 }
+        if now - lastReopenedAt > Self.resetInterval { count = 0 }
         let delay: TimeSpan =
-            count < Self.undelayedCount ? .zero : Self.firstDelay * (1 << min(count - Self.undelayedCount, Self.doublingsMax))
+            count < Self.immediateRetryCount ? .zero : Self.firstDelay * (1 << min(count - Self.immediateRetryCount, Self.doublingsMax))
         count += 1
-        lastAt = now + delay
+        lastReopenedAt = now + delay
         return delay
     }
 }

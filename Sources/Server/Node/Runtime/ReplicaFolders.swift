@@ -13,26 +13,26 @@ package struct ReplicaFolders: Sendable {
     /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
     private static let removedSuffix = ".removed"
     /// How many copies of one shard may be quarantined. A failing disk would otherwise fill up with them.
-    private static let setAsideMax = 3
+    private static let quarantinedCopiesMax = 3
 
     package init(in directory: String) { self.directory = directory }
 
-    var held: HeldReplicas { HeldReplicas(in: directory) }
+    var membershipMarkers: ReplicaMembershipMarkers { ReplicaMembershipMarkers(in: directory) }
 
     func path(of shard: ShardDescription) -> String { "\(directory)/\(shard.folder)" }
 
     /// The shards whose replica directories are missing from this node. Throws if one was its shard's only replica.
-    func lost(of cluster: ClusterDescription, at node: NodeDescription) throws(StorageError) -> [String] {
-        let names = Set(held.lost(by: node.name))
-        let lost = cluster.shards.filter { names.contains($0.name) && cluster.nodes(of: $0).contains(node.id) }
-        guard let only = lost.first(where: { cluster.nodes(of: $0).count == 1 }) else { return lost.map(\.name) }
-        throw StorageError(.damaged, held.problem(only.name, in: cluster))
+    func lostShardNames(of cluster: ClusterDescription, at node: NodeDescription) throws(StorageError) -> [String] {
+        let names = Set(membershipMarkers.lostShardNames(by: node.name))
+        let lostShardNames = cluster.shards.filter { names.contains($0.name) && cluster.nodes(of: $0).contains(node.id) }
+        guard let only = lostShardNames.first(where: { cluster.nodes(of: $0).count == 1 }) else { return lostShardNames.map(\.name) }
+        throw StorageError(.damaged, membershipMarkers.problem(only.name, in: cluster))
     }
 
     // MARK: Deleting
 
     func delete(_ shard: ShardDescription) throws(StorageError) {
-        try held.remove(shard.name)
+        try membershipMarkers.remove(shard.name)
         guard ReplicaPaths.isReplica(path(of: shard)) else { return }
         // A crash may interrupt the deletion. The rename keeps a later start from opening the remains as a replica.
         try files.rename(path(of: shard), to: "\(directory)/\(shard.name)\(Self.removedSuffix)")
@@ -48,22 +48,25 @@ package struct ReplicaFolders: Sendable {
     // MARK: Quarantine
 
     /// Whether an empty replica may replace this damaged one. The map needs no other replica, since it restarts from the node's copy.
-    func setsAside(damaged shard: ShardDescription, of cluster: ClusterDescription) -> Bool {
-        guard shard.isMap || cluster.nodes(of: shard).count > 1, canSetAside(shard) else { return false }
+    func shouldQuarantine(damaged shard: ShardDescription, of cluster: ClusterDescription) -> Bool {
+        guard shard.isMap || cluster.nodes(of: shard).count > 1, canQuarantine(shard) else { return false }
         return cluster.settings.replacement == .automatic || (try? ReplicaDirectory.hasLostLedger(path(of: shard), files)) == true
     }
 
     /// False if the replica has its own volume, since its replacement would land on another disk, or if too many copies are quarantined.
-    package func canSetAside(_ shard: ShardDescription) -> Bool {
-        let count = ReplicaPaths.setAside(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
-        return count < Self.setAsideMax && files.fileIdentity(of: path(of: shard))?.device == files.fileIdentity(of: directory)?.device
+    package func canQuarantine(_ shard: ShardDescription) -> Bool {
+        let count = ReplicaPaths.quarantinedFolders(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
+        return count < Self.quarantinedCopiesMax
+            && files.fileIdentity(of: path(of: shard))?.device == files.fileIdentity(of: directory)?.device
     }
 
     /// Moves a closed replica into a new `set-aside.TIME` folder, and returns its new path.
     func quarantine(_ shard: ShardDescription) throws(StorageError) -> String {
         // Mark only a replica that had entries as a former member. Otherwise its replacement may still take part in the bootstrap.
-        if !shard.isMap, try ReplicaSalvage(replicaDirectory: path(of: shard)).lastRecoverableSlot > .none { try held.add([shard.name]) }
-        let root = "\(directory)/\(ReplicaPaths.setAsidePrefix)\(WallClock.microseconds() / 1000)"
+        if !shard.isMap, try ReplicaSalvage(replicaDirectory: path(of: shard)).lastRecoverableSlot > .none {
+            try membershipMarkers.add([shard.name])
+        }
+        let root = "\(directory)/\(ReplicaPaths.quarantineFolderPrefix)\(WallClock.microseconds() / 1000)"
         let moved = "\(root)/\(shard.folder)"
         let parents = [moved, path(of: shard)].map { ($0 as NSString).deletingLastPathComponent }
         for folder in [root, parents[0]] { try files.makeDirectory(folder) }

@@ -28,7 +28,7 @@ package struct ServiceManager: Hashable, Sendable {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
-        var limit = timeval(tv_sec: Self.waitSeconds, tv_usec: 0)
+        var limit = timeval(tv_sec: Self.sendTimeoutSeconds, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
@@ -44,6 +44,6 @@ package struct ServiceManager: Hashable, Sendable {
         }
     }
 
-    private static let waitSeconds = 10
+    private static let sendTimeoutSeconds = 10
     private static let pathBytesMax = MemoryLayout.size(ofValue: sockaddr_un().sun_path) - 1
 }

@@ -13,22 +13,22 @@ package final class ShardHost {
     private let table: GroupTable
     private let groupSettings: DecreePaxos.Settings
     private let limits: ShardLimits
-    private let port: any HostPort
+    private let port: any ShardHostPort
     /// Nil if this loop owns all groups.
     private let otherLoops: (any OtherLoopsPort)?
     /// The completion of each pending addition or removal of a replica, by the group's ordinal.
-    private var changes: [Int: (AdministrationReply) -> Void] = [:]
+    private var pendingChangeCompletions: [Int: (AdministrationReply) -> Void] = [:]
     /// The replicas whose quarantine failed. They are remembered, or each introduction from a peer would close and reopen them again.
-    private var unmovable: Set<Int> = []
-    private var reopenings: [Int: ReopeningBackoff] = [:]
+    private var failedQuarantineOrdinals: Set<Int> = []
+    private var reopeningBackoffs: [Int: ReopeningBackoff] = [:]
     /// The replicas that stay closed, since they are damaged beyond repair.
     private var damagedOrdinals: Set<Int> = []
 
-    private static let busy = AdministrationReply.refused("BUSY a replica of this shard is being added or removed; try again")
+    private static let busyReply = AdministrationReply.refused("BUSY a replica of this shard is being added or removed; try again")
 
-    /// The caller has opened the files of the replicas that `opensAtStart` names, except for those in `table.reopening`.
+    /// The caller has opened the files of the replicas that `opensReplicaAtStartup` names, except for those in `table.reopeningOrdinals`.
     package init(
-        node: NodeID, table: GroupTable, groupSettings: DecreePaxos.Settings, limits: ShardLimits, port: any HostPort,
+        node: NodeID, table: GroupTable, groupSettings: DecreePaxos.Settings, limits: ShardLimits, port: any ShardHostPort,
         otherLoops: (any OtherLoopsPort)?
     ) {
         self.node = node
@@ -37,11 +37,11 @@ package final class ShardHost {
         self.limits = limits
         self.port = port
         self.otherLoops = otherLoops
-        makeNewGroups()
+        makeExecutorsForNewGroups()
     }
 
     /// Whether a node opens a replica of `shard` at startup: if its map assigns it one, or if one is already on disk.
-    package static func opensAtStart(
+    package static func opensReplicaAtStartup(
         _ shard: ShardDescription, of cluster: ClusterDescription, at node: NodeID, isOnDisk: @autoclosure () -> Bool
     ) -> Bool {
         cluster.nodes(of: shard).contains(node) || isOnDisk()
@@ -67,10 +67,10 @@ package final class ShardHost {
         table.use(next)
         for ordinal in table.executors.indices where table.owns(ordinal) {
             let settings = settings(ordinal)
-            table.accesses[ordinal]?.settings = settings
+            table.shardAccesses[ordinal]?.settings = settings
             port.withServer(ordinal) { $0.updateSettings(settings) }
         }
-        makeNewGroups()
+        makeExecutorsForNewGroups()
     }
 
     /// The last phase of a configuration change: routes commands to the new shards. All loops must have finished `prepare`.
@@ -82,7 +82,7 @@ package final class ShardHost {
 
     /// Tells the servers that the node has read and adopted the cluster map. Until then it may have only an outdated cluster file.
     /// `isDirectoryClaimed` is false until `DirectoryClaim` finds this directory in the map.
-    package func mapIsKnown(isDirectoryClaimed: Bool) {
+    package func clusterMapBecameKnown(isDirectoryClaimed: Bool) {
         table.knowsMap = true
         table.isDirectoryClaimed = isDirectoryClaimed
         for ordinal in table.executors.indices where table.owns(ordinal) {
@@ -90,20 +90,20 @@ package final class ShardHost {
         }
     }
 
-    private func makeNewGroups() {
+    private func makeExecutorsForNewGroups() {
         for ordinal in table.executors.count..<groups.all.count {
-            let executor = makeGroup(ordinal)
+            let executor = makeExecutor(ordinal)
             table.executors.append(executor)
         }
     }
 
-    private func makeGroup(_ ordinal: Int) -> any CommandExecutor {
-        if let otherLoops, !table.owns(ordinal) { return otherLoops.makeProxy(ordinal) }
+    private func makeExecutor(_ ordinal: Int) -> any CommandExecutor {
+        if let otherLoops, !table.owns(ordinal) { return otherLoops.makeProxyExecutor(ordinal) }
         let access = port.makeAccess(settings: settings(ordinal))
         if !groups.all[ordinal].isMap { access.onKeysChanged = { [weak table] in table?.gateway?.keysChanged($0) } }
-        table.accesses[ordinal] = access
+        table.shardAccesses[ordinal] = access
         startServer(ordinal)
-        if table.reopening.contains(ordinal), begin(ordinal, { _ in }) { openAgain(ordinal) }
+        if table.reopeningOrdinals.contains(ordinal), beginChange(ordinal, { _ in }) { reopenAfterBackoff(ordinal) }
         return port.executor(for: access)
     }
 
@@ -123,10 +123,10 @@ package final class ShardHost {
 
     /// Starts the group's server. Does nothing unless the replica's files are open.
     private func startServer(_ ordinal: Int) {
-        table.accesses[ordinal]?.attachReplica(
+        table.shardAccesses[ordinal]?.attachReplica(
             { port.makeServer(ordinal, settings: settings(ordinal), client: $0) },
             onEvent: { [weak self] event, server in self?.handle(event, of: server, at: ordinal) })
-        guard let server = table.accesses[ordinal]?.localReplicaServer else { return }
+        guard let server = table.shardAccesses[ordinal]?.localReplicaServer else { return }
         server.executorOfOtherShard = { [weak table] in table?.router?.directShardExecutor($0) }
         table.set(server, at: ordinal)
     }
@@ -143,73 +143,76 @@ package final class ShardHost {
         case .problem(let problem): port.report(problem, of: server.settings.shard)
         // `ShardAccess` forwards key changes to the gateway.
         case .keysChanged: break
-        case .needsRole(let isWitness): later { $0.addReplica(ordinal, isWitness: isWitness) { _ in } }
-        case .replaced: later { $0.setAside(ordinal) }
+        case .needsRecreationInRole(let isWitness): later { $0.addReplica(ordinal, isWitness: isWitness) { _ in } }
+        case .replaced: later { $0.quarantineReplica(ordinal) }
         case .fileDamaged(let reason): later { $0.reopen(ordinal, because: .damage(reason)) }
-        case .batchOutgrewDisk(let slot): later { $0.reopen(ordinal, forSmallerBatchesAfter: slot) }
+        case .batchExceedsFreeSpace(let slot): later { $0.reopen(ordinal, forSmallerBatchesAfter: slot) }
         }
     }
 
     private func reopen(_ ordinal: Int, forSmallerBatchesAfter slot: Slot) {
-        guard changes[ordinal] == nil, reopenings[ordinal, default: ReopeningBackoff()].claimReopening(forBatchAfter: slot) else { return }
+        guard pendingChangeCompletions[ordinal] == nil,
+            reopeningBackoffs[ordinal, default: ReopeningBackoff()].claimReopening(forBatchAfter: slot)
+        else { return }
         reopen(ordinal, because: .oversizedBatch)
     }
 
     private func stopServer(_ ordinal: Int) {
-        table.accesses[ordinal]?.detachReplica(willReopen: table.reopening.contains(ordinal))
+        table.shardAccesses[ordinal]?.detachReplica(willReopen: table.reopeningOrdinals.contains(ordinal))
         table.set(nil, at: ordinal)
     }
 
     /// Closes and reopens a replica, which checks or repairs its files. To its group this looks like a crash and a restart.
-    private func reopen(_ ordinal: Int, because cause: ClosingCause) {
-        guard begin(ordinal, { _ in }) else { return }
-        table.reopening.insert(ordinal)
+    private func reopen(_ ordinal: Int, because cause: ReplicaReopenCause) {
+        guard beginChange(ordinal, { _ in }) else { return }
+        table.reopeningOrdinals.insert(ordinal)
         stopServer(ordinal)
-        port.closeReplica(ordinal, of: groups, because: cause) { [weak self] in self?.openAgain(ordinal) }
+        port.closeReplica(ordinal, of: groups, because: cause) { [weak self] in self?.reopenAfterBackoff(ordinal) }
     }
 
-    private func openAgain(_ ordinal: Int) {
-        port.after(reopenings[ordinal, default: ReopeningBackoff()].nextDelay(at: port.now)) { [weak self] in
+    private func reopenAfterBackoff(_ ordinal: Int) {
+        port.after(reopeningBackoffs[ordinal, default: ReopeningBackoff()].nextDelay(at: port.now)) { [weak self] in
             guard let self else { return }
-            port.reopenReplica(ordinal, of: groups) { [weak self] in self?.reopened(ordinal, $0) }
+            port.reopenReplica(ordinal, of: groups) { [weak self] in self?.handleReopenResult(ordinal, $0) }
         }
     }
 
-    private func reopened(_ ordinal: Int, _ result: ReopeningResult) {
+    private func handleReopenResult(_ ordinal: Int, _ result: ReopeningResult) {
         switch result {
         case .opened:
-            table.reopening.remove(ordinal)
+            table.reopeningOrdinals.remove(ordinal)
             startServer(ordinal)
-            end(ordinal, .done)
-        case .postponed: openAgain(ordinal)
+            finishChange(ordinal, .done)
+        case .postponed: reopenAfterBackoff(ordinal)
         case .stopped:
             damagedOrdinals.insert(ordinal)
-            table.accesses[ordinal]?.hasLostOnlyReplica = cluster.nodes(of: groups.all[ordinal]) == [node]
-            end(ordinal, .done)
+            table.shardAccesses[ordinal]?.hasLostOnlyReplica = cluster.nodes(of: groups.all[ordinal]) == [node]
+            finishChange(ordinal, .done)
         }
     }
 
     /// Removes a stopped replica but keeps its files, since a closed replica can't know whether its group still needs them.
-    private func setAside(stopped ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
-        guard cluster.nodes(of: groups.all[ordinal]) != [node] || groups.isRemoved(ordinal), port.canSetAside(groups.all[ordinal]) else {
+    private func quarantineReplica(stopped ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+        guard cluster.nodes(of: groups.all[ordinal]) != [node] || groups.isRemoved(ordinal), port.canQuarantine(groups.all[ordinal]) else {
             return completion(.refused("ERR its replica is damaged, and can't be set aside: decree status says what to do"))
         }
         remove(ordinal, keepsFiles: true) { [unowned self] reply in
             if case .done = reply {
                 damagedOrdinals.remove(ordinal)
-                table.reopening.remove(ordinal)
-                table.accesses[ordinal]?.hasLostOnlyReplica = false
+                table.reopeningOrdinals.remove(ordinal)
+                table.shardAccesses[ordinal]?.hasLostOnlyReplica = false
             }
             completion(reply)
         }
     }
 
     /// Quarantines a replica that its group has replaced, and creates an empty one. If the files can't be moved, they are reopened.
-    private func setAside(_ ordinal: Int) {
-        guard changes[ordinal] == nil, !unmovable.contains(ordinal), port.canSetAside(groups.all[ordinal]) else { return }
+    private func quarantineReplica(_ ordinal: Int) {
+        guard pendingChangeCompletions[ordinal] == nil, !failedQuarantineOrdinals.contains(ordinal), port.canQuarantine(groups.all[ordinal])
+        else { return }
         remove(ordinal, keepsFiles: true) { [unowned self] reply in
             if case .refused(let text) = reply {
-                unmovable.insert(ordinal)
+                failedQuarantineOrdinals.insert(ordinal)
                 port.log("the former member's replica can't be set aside, so run decree replace: \(text)", about: groups.all[ordinal])
             }
             addReplica(ordinal) { _ in }
@@ -242,40 +245,42 @@ extension ShardHost: NodeAdministrator {
     /// that is empty, not a member, and got the other role from an outdated file is recreated.
     package func addReplica(_ ordinal: Int, isWitness: Bool? = nil, completion: @escaping (AdministrationReply) -> Void) {
         if let otherLoops, !table.owns(ordinal) {
-            return otherLoops.askOwner(
+            return otherLoops.runOnOwningLoop(
                 of: ordinal, { $0.addReplica(ordinal, isWitness: isWitness, completion: $1) }, completion: completion)
         }
         let addOnceRemoved: (AdministrationReply) -> Void = { [unowned self] reply in
             if case .done = reply { addReplica(ordinal, isWitness: isWitness, completion: completion) } else { completion(reply) }
         }
-        if damagedOrdinals.contains(ordinal) { return setAside(stopped: ordinal, completion: addOnceRemoved) }
+        if damagedOrdinals.contains(ordinal) { return quarantineReplica(stopped: ordinal, completion: addOnceRemoved) }
         if let report = table.servers[ordinal]?.report {
             guard isWitness == !report.incarnation.isWitness, report.role == .notMember, report.lastSlotInLog == .none else {
                 return completion(.done)
             }
             return remove(ordinal, completion: addOnceRemoved)
         }
-        guard begin(ordinal, completion) else { return }
+        guard beginChange(ordinal, completion) else { return }
         let makesWitness = isWitness ?? groups.all[ordinal].witnesses.contains(node)
-        port.addReplica(ordinal, of: groups, isWitness: makesWitness) { [weak self] in self?.added(ordinal, $0) }
+        port.addReplica(ordinal, of: groups, isWitness: makesWitness) { [weak self] in self?.handleAddResult(ordinal, $0) }
     }
 
-    private func added(_ ordinal: Int, _ result: Result<Void, StorageError>) {
+    private func handleAddResult(_ ordinal: Int, _ result: Result<Void, StorageError>) {
         switch result {
         case .success:
             startServer(ordinal)
             port.log("a new replica waits for its place in the group", about: groups.all[ordinal])
-            end(ordinal, .done)
-        case .failure(let error): end(ordinal, .refused("ERR \(error)"))
+            finishChange(ordinal, .done)
+        case .failure(let error): finishChange(ordinal, .refused("ERR \(error)"))
         }
     }
 
     func removeReplica(_ ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
         if let otherLoops, !table.owns(ordinal) {
-            return otherLoops.askOwner(of: ordinal, { $0.removeReplica(ordinal, completion: $1) }, completion: completion)
+            return otherLoops.runOnOwningLoop(of: ordinal, { $0.removeReplica(ordinal, completion: $1) }, completion: completion)
         }
-        if damagedOrdinals.contains(ordinal) { return setAside(stopped: ordinal, completion: completion) }
-        guard let server = table.servers[ordinal] else { return completion(table.reopening.contains(ordinal) ? Self.busy : .done) }
+        if damagedOrdinals.contains(ordinal) { return quarantineReplica(stopped: ordinal, completion: completion) }
+        guard let server = table.servers[ordinal] else {
+            return completion(table.reopeningOrdinals.contains(ordinal) ? Self.busyReply : .done)
+        }
         guard server.report.isRemovedFromGroup || groups.isRemoved(ordinal) else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))
         }
@@ -283,29 +288,33 @@ extension ShardHost: NodeAdministrator {
     }
 
     private func remove(_ ordinal: Int, keepsFiles: Bool = false, completion: @escaping (AdministrationReply) -> Void) {
-        guard begin(ordinal, completion) else { return }
+        guard beginChange(ordinal, completion) else { return }
         stopServer(ordinal)
-        port.removeReplica(ordinal, of: groups, keepsFiles: keepsFiles) { [weak self] in self?.removed(ordinal, keptFiles: keepsFiles, $0) }
+        port.removeReplica(ordinal, of: groups, keepsFiles: keepsFiles) { [weak self] in
+            self?.handleRemovalResult(ordinal, keptFiles: keepsFiles, $0)
+        }
     }
 
-    private func removed(_ ordinal: Int, keptFiles: Bool, _ result: Result<Void, StorageError>) {
+    private func handleRemovalResult(_ ordinal: Int, keptFiles: Bool, _ result: Result<Void, StorageError>) {
         switch result {
-        case .success where keptFiles: end(ordinal, .done)
+        case .success where keptFiles: finishChange(ordinal, .done)
         case .success:
             port.log("the replica has been removed, with its files: it was no longer a member", about: groups.all[ordinal])
-            end(ordinal, .done)
-        case .failure(let error): end(ordinal, .refused("ERR \(error)"))
+            finishChange(ordinal, .done)
+        case .failure(let error): finishChange(ordinal, .refused("ERR \(error)"))
         }
     }
 
-    private func begin(_ ordinal: Int, _ completion: @escaping (AdministrationReply) -> Void) -> Bool {
-        guard changes[ordinal] == nil else {
-            completion(Self.busy)
+    private func beginChange(_ ordinal: Int, _ completion: @escaping (AdministrationReply) -> Void) -> Bool {
+        guard pendingChangeCompletions[ordinal] == nil else {
+            completion(Self.busyReply)
             return false
         }
-        changes[ordinal] = completion
+        pendingChangeCompletions[ordinal] = completion
         return true
     }
 
-    private func end(_ ordinal: Int, _ reply: AdministrationReply) { changes.removeValue(forKey: ordinal)?(reply) }
+    private func finishChange(_ ordinal: Int, _ reply: AdministrationReply) {
+        pendingChangeCompletions.removeValue(forKey: ordinal)?(reply)
+    }
 }

@@ -51,7 +51,7 @@ struct StorageThreads {
     }
 
     /// Calls `body` with each index of `queues`, on that ledger's thread. Returns once all calls have ended.
-    func forEachLedger<Success: Sendable>(
+    func runOnLedgerThreads<Success: Sendable>(
         _ queues: [Queues], _ body: @escaping @Sendable (Int) throws(StorageError) -> Success
     ) -> [Result<Success, StorageError>] {
         let results = Mutex<[Result<Success, StorageError>?]>(Array(repeating: nil, count: queues.count))

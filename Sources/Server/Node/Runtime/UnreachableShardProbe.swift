@@ -11,17 +11,17 @@ final class UnreachableShardProbe {
     private static let interval: TimeAmount = .seconds(1)
 
     private struct LoopState {
-        let doubted: [String]
+        let suspectShards: [String]
         /// The shards that this loop leads, among those whose keys may not have arrived.
-        let led: [String]
+        let ledShards: [String]
     }
 
     private(set) var count: Int = 0
     private let node: NodeID
     private let shards: NodeShards
-    private var doubted: Set<String> = []
+    private var suspectShards: Set<String> = []
     /// For each shard that this node leads, how many consecutive probes failed to find its keys.
-    private var failedProbes: [String: Int] = [:]
+    private var failedProbeCounts: [String: Int] = [:]
     private var nextCheck: NIODeadline = .distantPast
 
     init(node: NodeID, shards: NodeShards) {
@@ -31,37 +31,42 @@ final class UnreachableShardProbe {
 
     /// Maps each shard that this node leads, and whose keys no shard serves, to the shard that should send them. It takes two failed
     /// probes, since one may have hit a handover that has since finished.
-    var unservedSources: [String: String] { shards.router?.keyMoveSourceByDestination.filter { failedProbes[$0.key] ?? 0 > 1 } ?? [:] }
+    var sourcesOfUnservedShards: [String: String] {
+        shards.router?.keyMoveSourceByDestination.filter { failedProbeCounts[$0.key] ?? 0 > 1 } ?? [:]
+    }
 
     /// Starts a probe if one is due. `peers` is nil if too few are reachable to compare with. Only moving keys are probed then.
-    func checkIfDue(reaching peers: Set<NodeID>?, hasPeerWithGaps: Bool) {
+    func probeIfDue(reaching peers: Set<NodeID>?, hasPeerWithGaps: Bool) {
         guard shards.loop.eventLoop.now >= nextCheck else { return }
         nextCheck = .distantFuture
         let reached = peers?.union([node])
         let awaited = Set((shards.router?.keyMoveSourceByDestination ?? [:]).keys)
         shards.gather { own in
-            let moving = own.owners.indices.filter { own.owns($0) && awaited.contains(own.groups.all[$0].name) }
+            let moving = own.loopIndexes.indices.filter { own.owns($0) && awaited.contains(own.groups.all[$0].name) }
             return LoopState(
-                doubted: reached.map { Self.doubts(of: own, reached: $0, hasPeerWithGaps: hasPeerWithGaps) } ?? [],
-                led: moving.filter { own.server($0)?.report.role == .leader }.map { own.groups.all[$0].name })
+                suspectShards: reached.map { Self.findSuspectShards(of: own, reached: $0, hasPeerWithGaps: hasPeerWithGaps) } ?? [],
+                ledShards: moving.filter { own.server($0)?.report.role == .leader }.map { own.groups.all[$0].name })
         } completion: { [self] (loops: [LoopState]) in
-            let current = Set(loops.flatMap(\.doubted)).union(awaited)
+            let current = Set(loops.flatMap(\.suspectShards)).union(awaited)
             // Probe only shards suspected twice in a row, which outlasts an election. A peer that reports failures has already waited.
-            let lasting = hasPeerWithGaps ? current : doubted.intersection(current)
-            doubted = current
-            guard !lasting.isEmpty, let router = shards.router else { return found([], led: []) }
-            router.findUnreadableShards(shards: lasting, within: Readiness.readTimeout) { self.found($0, led: Set(loops.flatMap(\.led))) }
+            let lasting = hasPeerWithGaps ? current : suspectShards.intersection(current)
+            suspectShards = current
+            guard !lasting.isEmpty, let router = shards.router else { return recordProbeResult([], ledShards: []) }
+            router.findUnreadableShards(shards: lasting, within: Readiness.readTimeout) {
+                self.recordProbeResult($0, ledShards: Set(loops.flatMap(\.ledShards)))
+            }
         }
     }
 
-    private func found(_ silent: [String], led: Set<String>) {
+    private func recordProbeResult(_ silent: [String], ledShards: Set<String>) {
         count = silent.count
-        failedProbes = Dictionary(uniqueKeysWithValues: silent.filter(led.contains).map { ($0, failedProbes[$0, default: 0] + 1) })
+        failedProbeCounts = Dictionary(
+            uniqueKeysWithValues: silent.filter(ledShards.contains).map { ($0, failedProbeCounts[$0, default: 0] + 1) })
         nextCheck = shards.loop.eventLoop.now + Self.interval
     }
 
-    private static func doubts(of shards: NodeShards, reached: Set<NodeID>, hasPeerWithGaps: Bool) -> [String] {
-        shards.owners.indices.filter(shards.owns).compactMap { ordinal -> String? in
+    private static func findSuspectShards(of shards: NodeShards, reached: Set<NodeID>, hasPeerWithGaps: Bool) -> [String] {
+        shards.loopIndexes.indices.filter(shards.owns).compactMap { ordinal -> String? in
             let shard = shards.groups.all[ordinal]
             guard let report = shards.server(ordinal)?.report else {
                 // Only replicas see that a shard has no leader. Without a probe, this node would look healthier, and get all clients.

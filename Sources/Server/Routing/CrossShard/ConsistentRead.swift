@@ -10,7 +10,7 @@ struct ConsistentRead {
     typealias AnswersByShard = [String: PartAnswer]
 
     let shardLinks: CoordinatorShardLinks
-    let onSetback: (AttemptSetback) -> Void
+    let onAttemptFailure: (AttemptFailure) -> Void
 
     /// Reads the shards, and then checks that their keys have not changed. If one shard is at least twice as slow as the rest, it is read
     /// after the others' reads and before their checks. It then needs no check itself, which saves the slowest round trip.
@@ -29,7 +29,7 @@ struct ConsistentRead {
                     checks[shard]?.transaction = Transaction(conditions: near[shard]?.transaction.conditions ?? [], commands: [])
                 }
                 sendReads(checks) { third in
-                    guard first.allSatisfy({ third[$0.key]?.stamps == $0.value.stamps }) else { return onSetback(.conflict) }
+                    guard first.allSatisfy({ third[$0.key]?.stamps == $0.value.stamps }) else { return onAttemptFailure(.conflict) }
                     then(first.merging(second) { $1 })
                 }
             }
@@ -46,9 +46,9 @@ struct ConsistentRead {
             var answers: AnswersByShard = [:]
             for ((shard, read), reply) in zip(sorted, replies) {
                 guard case .outcome(let outcome) = reply, let answer = PartAnswer(outcome, to: read) else {
-                    return onSetback(AttemptSetback(reply))
+                    return onAttemptFailure(AttemptFailure(reply))
                 }
-                guard !answer.stamps.contains(nil) else { return onSetback(.conflict) }
+                guard !answer.stamps.contains(nil) else { return onAttemptFailure(.conflict) }
                 answers[shard] = answer
             }
             then(answers)

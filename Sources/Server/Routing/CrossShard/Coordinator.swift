@@ -108,7 +108,7 @@ final class Coordinator {
     }
 
     private func enqueue(_ write: PerKeyWriteQueues.Write) {
-        guard write.shardNames.contains(where: shardLinks.isSilent) else { return writeQueues.add(write) }
+        guard write.shardNames.contains(where: shardLinks.isUnresponsive) else { return writeQueues.add(write) }
         // One of the write's shards does not answer. Wait for that shard before joining the per-key queues, where the write would hold up
         // other writes of the same keys.
         UnresponsiveShardWait(write, self) { [self] failure in

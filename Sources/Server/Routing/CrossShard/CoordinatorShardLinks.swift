@@ -10,7 +10,7 @@ final class CoordinatorShardLinks {
     private struct LinkState {
         var requestsInFlight: Int = 0
         /// Since when the shard has had requests in flight without answering any. Nil once it has answered the last one.
-        var silentSince: Instant?
+        var unansweredSince: Instant?
         var lastReadDuration: TimeSpan = .zero
         var lockRenewalsInFlight: Int = 0
     }
@@ -31,14 +31,14 @@ final class CoordinatorShardLinks {
     /// Returns how long the last read of this shard took, or zero before the first.
     func lastReadDuration(of shard: String) -> TimeSpan { stateByShardName[shard]?.lastReadDuration ?? .zero }
 
-    func isSilent(_ shard: String) -> Bool {
-        stateByShardName[shard]?.silentSince.map { clock.now() - $0 > Self.unresponsiveThreshold } ?? false
+    func isUnresponsive(_ shard: String) -> Bool {
+        stateByShardName[shard]?.unansweredSince.map { clock.now() - $0 > Self.unresponsiveThreshold } ?? false
     }
 
     /// Renews the transaction's locks or prepare in this shard, by sending an empty read that carries the transaction's id. The answer also
     /// shows that the shard is responsive while another request is still waiting there.
     func keepTransactionAlive(_ id: TransactionID, at shard: String) {
-        guard !isSilent(shard) || stateByShardName[shard]?.lockRenewalsInFlight == 0 else { return }
+        guard !isUnresponsive(shard) || stateByShardName[shard]?.lockRenewalsInFlight == 0 else { return }
         var renewal = PartRead()
         renewal.holder = id
         stateByShardName[shard, default: LinkState()].lockRenewalsInFlight += 1
@@ -60,7 +60,7 @@ final class CoordinatorShardLinks {
     /// Checks that the shards are responsive. `completion` gets nil, or the first failure. A test read goes only to shards that have
     /// stopped answering, or to all shards with `asksAll`.
     func checkAvailability(_ shards: [String], alwaysProbes asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
-        let doubted = shards.filter { asksAll || isSilent($0) }
+        let doubted = shards.filter { asksAll || isUnresponsive($0) }
         gatherReplies(doubted.count) { index, done in
             read(PartRead(), at: doubted[index], completion: done)
         } then: { replies in
@@ -74,13 +74,13 @@ final class CoordinatorShardLinks {
         }
         var link = stateByShardName[shard] ?? LinkState()
         link.requestsInFlight = link.requestsInFlight + 1
-        link.silentSince = link.silentSince ?? clock.now()
+        link.unansweredSince = link.unansweredSince ?? clock.now()
         stateByShardName[shard] = link
         executor.execute(command, isLocal: false) { [self] reply in
             stateByShardName[shard]?.requestsInFlight -= 1
             if case .outcome = reply {
                 let since = stateByShardName[shard]?.requestsInFlight == 0 ? nil : clock.now()
-                stateByShardName[shard]?.silentSince = since
+                stateByShardName[shard]?.unansweredSince = since
             }
             completion(reply)
         }

@@ -17,12 +17,12 @@ final class CrossShardCommand: CoordinatorTask {
         case fetchingRows(TransactionAttempt, CrossShardRowView)
         case executing(TransactionAttempt, CrossShardRowView)
         /// The attempt has failed, and the next one begins once a silent shard answers.
-        case awaitingSilentShard(TransactionAttempt)
+        case awaitingUnresponsiveShard(TransactionAttempt)
 
         var attempt: TransactionAttempt? {
             switch self {
             case .notStarted: nil
-            case .awaitingShards(let attempt), .awaitingLocks(let attempt), .awaitingSilentShard(let attempt): attempt
+            case .awaitingShards(let attempt), .awaitingLocks(let attempt), .awaitingUnresponsiveShard(let attempt): attempt
             case .fetchingRows(let attempt, _), .executing(let attempt, _): attempt
             }
         }
@@ -30,7 +30,7 @@ final class CrossShardCommand: CoordinatorTask {
         var rowView: CrossShardRowView? {
             switch self {
             case .fetchingRows(_, let view), .executing(_, let view): view
-            case .notStarted, .awaitingShards, .awaitingLocks, .awaitingSilentShard: nil
+            case .notStarted, .awaitingShards, .awaitingLocks, .awaitingUnresponsiveShard: nil
             }
         }
 
@@ -39,7 +39,7 @@ final class CrossShardCommand: CoordinatorTask {
             case .notStarted, .awaitingShards, .fetchingRows: .answersFromShards
             case .awaitingLocks: .lockedKeys
             case .executing: .ownScriptIsRunning
-            case .awaitingSilentShard: .unresponsiveShard
+            case .awaitingUnresponsiveShard: .unresponsiveShard
             }
         }
     }
@@ -85,8 +85,8 @@ final class CrossShardCommand: CoordinatorTask {
     private var phase: Phase = .notStarted
 
     init(_ command: Command, of connection: ConnectionID, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
-        // Apply `Corrections` here, because a command that the coordinator executes does not pass through a shard's leader first.
-        self.command = Corrections.applied(to: command)
+        // Apply `LegacyWriteFixes` here, because a command that the coordinator executes does not pass through a shard's leader first.
+        self.command = LegacyWriteFixes.applied(to: command)
         self.connection = connection
         self.coordinator = coordinator
         self.completion = completion
@@ -109,7 +109,7 @@ final class CrossShardCommand: CoordinatorTask {
 
     /// Whether the next attempt locks its keys before it reads or prepares. A write does so after one conflict. A read does so only after
     /// two, since locks are written to the log, which a read otherwise avoids.
-    private var takesLocksUpFront: Bool { wasBlockedByScript || conflictCount >= (isExpectedReadOnly ? 2 : 1) }
+    private var usesPessimisticLocking: Bool { wasBlockedByScript || conflictCount >= (isExpectedReadOnly ? 2 : 1) }
 
     /// Whether a read goes through two-phase commit like a write, as the last resort after three conflicts. Even under locks, the check
     /// that its keys are unchanged can fail every time: a hash field may expire, or a shard may no longer know whether an absent key
@@ -125,7 +125,7 @@ final class CrossShardCommand: CoordinatorTask {
         guard let currentAttempt = phase.attempt else { return }
         currentAttempt.renewLocksAndPrepares()
         if onUnresponsiveShard != nil,
-            Set(keysUsedSoFar.compactMap(currentAttempt.shardLayout.servingShard)).contains(where: coordinator.shardLinks.isSilent)
+            Set(keysUsedSoFar.compactMap(currentAttempt.shardLayout.servingShard)).contains(where: coordinator.shardLinks.isUnresponsive)
         {
             onUnresponsiveShard.take()?()
         }
@@ -138,7 +138,7 @@ final class CrossShardCommand: CoordinatorTask {
             rowView.failAllReads(.finalReply(.scriptError(Procedure.killedText)))
         } else if case let silent = rowView.shardsStallingRead(forAtLeast: unresponsiveShardTimeout), !silent.isEmpty {
             unresponsiveShardTimeout = unresponsiveShardTimeout * 2
-            rowView.failAllReads(.silentShards(silent))
+            rowView.failAllReads(.unresponsiveShards(silent))
         }
     }
 
@@ -157,7 +157,7 @@ final class CrossShardCommand: CoordinatorTask {
                     : coordinator.commitSender.awaitCommits(of: command.usedKeys) { [self] in readSplitTransaction(parts, attempt) }
             } else {
                 coordinator.commitSender.awaitCommits(of: command.usedKeys) { [self] in
-                    lockIfShardsAvailable(locksToTakeUpFront(attempt.shardLayout), attempt) { [self] in fetchRowsAndExecute(attempt) }
+                    lockIfShardsAvailable(pessimisticLocks(attempt.shardLayout), attempt) { [self] in fetchRowsAndExecute(attempt) }
                 }
             }
         }
@@ -172,19 +172,19 @@ final class CrossShardCommand: CoordinatorTask {
         // The last shard in name order needs no separate lock request, since its prepare is allowed to wait for locked keys. The exception
         // is a key that a running script has reserved: only a lock request waits for that.
         let locks: [String: ReadWriteSet] =
-            takesLocksUpFront
+            usesPessimisticLocking
             ? transactions.filter { $0.key != last || wasBlockedByScript }.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:]
         lockIfShardsAvailable(locks, attempt, checking: Array(transactions.keys)) { [self] in
             let prepared: [String: TransactionAttempt.ShardTransaction] = Dictionary(
                 uniqueKeysWithValues: transactions.map { ($0, ($1, ranges[$0] ?? [])) })
             attempt.prepareAndCommit(
-                prepared, mayWait: true, committed: { [self] in finishWithShardOutcomes(parts, $0) }, failed: handleSetback)
+                prepared, mayWait: true, committed: { [self] in finishWithShardOutcomes(parts, $0) }, failed: handleAttemptFailure)
         }
     }
 
     private func readSplitTransaction(_ parts: SplitTransaction, _ attempt: TransactionAttempt) {
         let transactions = parts.transactionsByShard
-        lockIfShardsAvailable(takesLocksUpFront ? transactions.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:], attempt) {
+        lockIfShardsAvailable(usesPessimisticLocking ? transactions.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:], attempt) {
             [self] in
             let reads: [String: PartRead] = transactions.mapValues { transaction in
                 var read = PartRead()
@@ -193,7 +193,9 @@ final class CrossShardCommand: CoordinatorTask {
                 read.keys = Command.query(.transaction(transaction)).keys.all
                 return read
             }
-            ConsistentRead(shardLinks: coordinator.shardLinks) { [self] in handleSetback($0, releasing: attempt) }.readAndValidate(reads) {
+            ConsistentRead(shardLinks: coordinator.shardLinks) { [self] in handleAttemptFailure($0, releasing: attempt) }.readAndValidate(
+                reads
+            ) {
                 [self] answers in
                 attempt.releaseLocks()
                 finishWithShardOutcomes(parts, answers.mapValues(\.outcomes))
@@ -210,8 +212,8 @@ final class CrossShardCommand: CoordinatorTask {
 
     // MARK: Commands that the coordinator executes on fetched rows
 
-    private func locksToTakeUpFront(_ layout: ShardLayout) -> [String: ReadWriteSet] {
-        guard takesLocksUpFront else { return [:] }
+    private func pessimisticLocks(_ layout: ShardLayout) -> [String: ReadWriteSet] {
+        guard usesPessimisticLocking else { return [:] }
         if usesWholeKeyspace { return layout.rangesByShard.mapValues { _ in .allKeys(isExclusive: !isExpectedReadOnly) } }
         var grouped: [String: [Key]] = [:]
         for key in keysUsedSoFar { if let shard = layout.servingShard(of: key) { grouped[shard, default: []].append(key) } }
@@ -225,7 +227,7 @@ final class CrossShardCommand: CoordinatorTask {
         let named = command.usedKeys
         // A script that is expected to be read-only is restarted as a write before it changes anything. So its view is only for reading.
         let view = CrossShardRowView(
-            attempt, coordinator.shardLinks, firstKey: named.first, mayGuess: isScript,
+            attempt, coordinator.shardLinks, firstKey: named.first, allowsDryRuns: isScript,
             commandMayWrite: mayWrite && onUnexpectedScriptWrite == nil)
         phase = .fetchingRows(attempt, view)
         // Before the execution starts, fetch the declared keys and those that earlier attempts have used. The executing thread then need
@@ -258,7 +260,7 @@ final class CrossShardCommand: CoordinatorTask {
         keysUsedSoFar.formUnion(view.keysRequestedByCommand)
         usesWholeKeyspace = usesWholeKeyspace || view.hasQueriedWholeKeyspace || result?.writes.contains(where: \.isFlush) == true
         guard let result, view.readFailure == nil else {
-            return handleSetback(
+            return handleAttemptFailure(
                 view.readFailure ?? .finalReply(.failed(.unavailable("the rows can't be read now: nothing happened"))), releasing: attempt)
         }
         if isScript { isExpectedReadOnly = result.writes.isEmpty }
@@ -268,13 +270,13 @@ final class CrossShardCommand: CoordinatorTask {
         // If the command wrote nothing, it is enough to check that its reads are still valid. After repeated conflicts a read is committed
         // like a write instead, unless it has watched keys: the shard would refuse the prepare if one of those had changed.
         guard !result.writes.isEmpty || readNeedsTwoPhaseCommit && view.readsNeedValidation && command.watchedKeys.isEmpty else {
-            return view.validateReads { [self] setback in
+            return view.validateReads { [self] attemptFailure in
                 attempt.releaseLocks()
-                if let setback { handleSetback(setback) } else { finish(.outcome(result.outcome)) }
+                if let attemptFailure { handleAttemptFailure(attemptFailure) } else { finish(.outcome(result.outcome)) }
             }
         }
         if let text = view.clockSkewError(forWrites: result.writes) {
-            return handleSetback(.finalReply(.failed(.unavailable(text))), releasing: attempt)
+            return handleAttemptFailure(.finalReply(.failed(.unavailable(text))), releasing: attempt)
         }
         let parts: [String: TransactionAttempt.ShardTransaction] = view.transactionsToPrepare(
             for: result, watched: command.watchedKeys)
@@ -283,10 +285,14 @@ final class CrossShardCommand: CoordinatorTask {
             attempt.prepareAndCommit(
                 parts, mayWait: false, committed: { [self] _ in finish(.outcome(result.outcome), hasWritten: hasWritten) }
             ) {
-                [self] setback in
+                [self] attemptFailure in
                 // The outcome `transaction(nil)` means that a watched key has changed. Retry as after a conflict: the next execution sees
                 // the change, and produces the command's own reply for that case.
-                if case .finalReply(.outcome(.transaction(nil))) = setback { handleSetback(.conflict) } else { handleSetback(setback) }
+                if case .finalReply(.outcome(.transaction(nil))) = attemptFailure {
+                    handleAttemptFailure(.conflict)
+                } else {
+                    handleAttemptFailure(attemptFailure)
+                }
             }
         }
     }
@@ -311,23 +317,23 @@ final class CrossShardCommand: CoordinatorTask {
         // would keep all keys of the other shards locked.
         coordinator.shardLinks.checkAvailability(Set(locks.keys).union(others).sorted(), alwaysProbes: usesWholeKeyspace) {
             [self] failure in
-            if let failure { return handleSetback(AttemptSetback(failure), releasing: attempt) }
+            if let failure { return handleAttemptFailure(AttemptFailure(failure), releasing: attempt) }
             phase = .awaitingLocks(attempt)
-            attempt.acquireLocks(locks) { [self] setback in
+            attempt.acquireLocks(locks) { [self] attemptFailure in
                 phase = .awaitingShards(attempt)
-                if let setback { handleSetback(setback, releasing: attempt) } else { then() }
+                if let attemptFailure { handleAttemptFailure(attemptFailure, releasing: attempt) } else { then() }
             }
         }
     }
 
-    private func handleSetback(_ setback: AttemptSetback, releasing attempt: TransactionAttempt) {
+    private func handleAttemptFailure(_ attemptFailure: AttemptFailure, releasing attempt: TransactionAttempt) {
         attempt.releaseLocks()
-        handleSetback(setback)
+        handleAttemptFailure(attemptFailure)
     }
 
-    private func handleSetback(_ setback: AttemptSetback) {
+    private func handleAttemptFailure(_ attemptFailure: AttemptFailure) {
         let isOver = attemptCount >= Self.guaranteedAttemptCount && coordinator.clock.now() >= deadline
-        switch setback {
+        switch attemptFailure {
         case .finalReply(let reply) where reply.isTooLarge && !mayWrite && readNeedsTwoPhaseCommit && !mustRunAtCoordinator:
             mustRunAtCoordinator = true
             beginAttempt()
@@ -340,9 +346,9 @@ final class CrossShardCommand: CoordinatorTask {
             } else {
                 beginAttempt()
             }
-        case .silentShards(let shards):
+        case .unresponsiveShards(let shards):
             onUnresponsiveShard.take()?()
-            if let attempt = phase.attempt { phase = .awaitingSilentShard(attempt) }
+            if let attempt = phase.attempt { phase = .awaitingUnresponsiveShard(attempt) }
             guard !isOver else { return finish(.shardNotAnswering) }
             coordinator.shardLinks.checkAvailability(shards) { [self] failure in if let failure { finish(failure) } else { beginAttempt() }
             }

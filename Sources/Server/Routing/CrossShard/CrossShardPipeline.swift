@@ -20,7 +20,7 @@ final class CrossShardPipeline {
         /// The kind that all commands of the batch share. Nil if the batch holds one command that has to run alone.
         let kind: BatchKind?
         /// Whether one of the batch's shards does not answer. Commands that use only healthy shards do not join such a batch.
-        let hasSilentShard: Bool
+        let hasUnresponsiveShard: Bool
         var byteCount: Int
         /// Whether the batch's commands differ in the shards that they use.
         var commandsUseDifferentShards: Bool = false
@@ -108,7 +108,7 @@ final class CrossShardPipeline {
         let command = commands[index].command
         var batch = Batch(
             commandIndexes: [index], shardNames: shards, kind: BatchKind.classify(command, layout),
-            hasSilentShard: shards.contains(where: coordinator.shardLinks.isSilent), byteCount: command.byteCount)
+            hasUnresponsiveShard: shards.contains(where: coordinator.shardLinks.isUnresponsive), byteCount: command.byteCount)
         if batch.kind == .reads, let whole = command.asTransaction {
             batch.runsAtCoordinator = SplitTransaction(whole, layout) == nil
             batch.readsCollectionElements = !batch.runsAtCoordinator && !whole.commands.allSatisfy(Self.readsNoCollectionElements)
@@ -121,7 +121,7 @@ final class CrossShardPipeline {
             batch.byteCount += other.byteCount
             batch.commandsUseDifferentShards =
                 batch.commandsUseDifferentShards || other.commandsUseDifferentShards || other.shardNames != shards
-            guard batch.kind != nil, batch.kind == other.kind, batch.hasSilentShard == other.hasSilentShard else { return nil }
+            guard batch.kind != nil, batch.kind == other.kind, batch.hasUnresponsiveShard == other.hasUnresponsiveShard else { return nil }
             guard batch.commandIndexes.count <= commandsPerBatchMax, batch.byteCount <= Self.batchBytesMax else { return nil }
             if batch.runsAtCoordinator, batch.readsCollectionElements || batch.commandIndexes.count > commandsPerCoordinatorBatchMax {
                 return nil
@@ -199,7 +199,7 @@ final class CrossShardPipeline {
     /// in turn.
     private func failUnsentCommands(afterTimeoutOf batch: Batch, _ reply: ServiceReply) {
         let layout = coordinator.currentShardLayout()
-        let silent = batch.shardNames.filter(coordinator.shardLinks.isSilent)
+        let silent = batch.shardNames.filter(coordinator.shardLinks.isUnresponsive)
         let lost = silent.isEmpty ? batch.shardNames : silent
         if case .failed(.busy) = reply, silent.isEmpty { return failUnsentCommands(onKeysOf: batch, reply) }
         for index in exchange(&unsentCommandIndexes, with: []) {

@@ -25,7 +25,7 @@ final class CrossShardRowView: ProcedureRows {
 
     private struct ShardReadRecord {
         /// The shard's clock, against which keys expire, and the largest id that it had assigned, when the view first read it.
-        let stateAtFirstRead: PartRead.Moment
+        let stateAtFirstRead: PartRead.ReadPoint
         /// The interval from the sending of the first read to its answer, on this node's monotonic clock.
         let firstReadRoundTrip: ClosedRange<Instant>
         var preconditions: Preconditions
@@ -36,12 +36,12 @@ final class CrossShardRowView: ProcedureRows {
         let shards: [String]
         let since: Instant
         /// Called if the read fails or is abandoned.
-        let orElse: () -> Void
+        let onFailure: () -> Void
 
-        init(shards: [String], since: Instant, orElse: @escaping () -> Void) {
+        init(shards: [String], since: Instant, onFailure: @escaping () -> Void) {
             self.shards = shards
             self.since = since
-            self.orElse = orElse
+            self.onFailure = onFailure
         }
     }
 
@@ -59,7 +59,7 @@ final class CrossShardRowView: ProcedureRows {
     /// request, which the view then halves repeatedly to get the other keys.
     private static let prefetchRetriesMax: Int = 24
 
-    private(set) var readFailure: AttemptSetback?
+    private(set) var readFailure: AttemptFailure?
     /// Whether `readFailure` ends the command. If not, a failure during a prefetch or a dry run (whose result is discarded) is cleared.
     private var isReadFailureFatal: Bool = false
     /// The keys that the command has asked for, even if the read failed. Requests are not recorded once the execution has become a dry run,
@@ -92,12 +92,12 @@ final class CrossShardRowView: ProcedureRows {
     /// which fails the command at its limit.
     private var prefetchedByteCount: Int = 0
 
-    init(_ attempt: TransactionAttempt, _ links: CoordinatorShardLinks, firstKey: Key?, mayGuess: Bool, commandMayWrite: Bool) {
+    init(_ attempt: TransactionAttempt, _ links: CoordinatorShardLinks, firstKey: Key?, allowsDryRuns: Bool, commandMayWrite: Bool) {
         self.commandMayWrite = commandMayWrite
         self.transactionAttempt = attempt
         self.shardLinks = links
         functionLibraryRoutingKey = firstKey
-        dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
+        dryRunsLeft = allowsDryRuns ? Self.dryRunsMax : 0
     }
 
     /// Always the oldest supported level. The shards' own levels do not matter, since they get the resulting rows instead of the commands.
@@ -111,15 +111,15 @@ final class CrossShardRowView: ProcedureRows {
     /// Returns the unresponsive shards of the read in flight, if that read has lasted for at least `time`.
     func shardsStallingRead(forAtLeast time: TimeSpan) -> [String] {
         guard let pendingRead = readInFlight, shardLinks.clock.now() - pendingRead.since >= time else { return [] }
-        return pendingRead.shards.filter(shardLinks.isSilent)
+        return pendingRead.shards.filter(shardLinks.isUnresponsive)
     }
 
-    /// Fails the read that is in flight, and all later reads of this view, with `setback` as the reason.
-    func failAllReads(_ setback: AttemptSetback) {
+    /// Fails the read that is in flight, and all later reads of this view, with `attemptFailure` as the reason.
+    func failAllReads(_ attemptFailure: AttemptFailure) {
         guard !isReadFailureFatal else { return }
-        if case .finalReply = setback { isReadFailureFatal = true }
-        readFailure = setback
-        readInFlight.take()?.orElse()
+        if case .finalReply = attemptFailure { isReadFailureFatal = true }
+        readFailure = attemptFailure
+        readInFlight.take()?.onFailure()
     }
 
     // MARK: Reading rows
@@ -164,7 +164,7 @@ final class CrossShardRowView: ProcedureRows {
 
     /// Fetches as many of the keys as possible. A key that is locked or can't be reached is skipped, and does not fail the command.
     private func prefetch(_ keys: [Key], then: @escaping () -> Void) {
-        let wanted = keys.filter { fetchedKeys[$0] == nil && shardLayout.servingShard(of: $0).map(shardLinks.isSilent) == false }
+        let wanted = keys.filter { fetchedKeys[$0] == nil && shardLayout.servingShard(of: $0).map(shardLinks.isUnresponsive) == false }
         guard !wanted.isEmpty, readFailure == nil, prefetchRetriesLeft > 0, prefetchedByteCount <= Self.fetchedBytesMax / 2 else {
             return then()
         }
@@ -204,7 +204,7 @@ final class CrossShardRowView: ProcedureRows {
             readFailure = nil
             fetchUncachedKeys(Array(missing.prefix(missing.count / 2))) { [self] in fetchUncachedKeys(keys, then: then) }
         }
-        sendReads(grouped.mapValues { makeRead(of: $0, wantsRows: true) }, orElse: inHalves) { [self] answers in
+        sendReads(grouped.mapValues { makeRead(of: $0, wantsRows: true) }, onFailure: inHalves) { [self] answers in
             for (shard, answer) in answers.sorted(by: { $0.key < $1.key }) {
                 for (index, key) in (grouped[shard] ?? []).enumerated() { recordFetchedKey(key, at: index, of: answer, shard) }
             }
@@ -256,7 +256,7 @@ final class CrossShardRowView: ProcedureRows {
             let (shard, id, key) = fetchedCollections[Int(number) - 1]
             var read = makeRead(of: [key], .elements(of: id, range, limit: limit))
             read.pages = elementReadAhead.pagesToPrefetch(around: range, ofCollection: number, idInShard: id, limit: limit)
-            sendReads([shard: read], orElse: { completion(nil) }) { [self, read] answers in
+            sendReads([shard: read], onFailure: { completion(nil) }) { [self, read] answers in
                 guard answers[shard]?.stamps == [fetchedKeys[key]?.versionStamp] else {
                     return recordReadFailure(.conflict) { completion(nil) }
                 }
@@ -268,7 +268,7 @@ final class CrossShardRowView: ProcedureRows {
             let shard: String =
                 functionLibraryRoutingKey.flatMap(shardLayout.servingShard) ?? shardLayout.servingShard(of: shardLayout.lowestOwnedKey)
                 ?? ""
-            sendReads([shard: makeRead(of: [], .libraries)], orElse: { completion(nil) }) { [self] answers in
+            sendReads([shard: makeRead(of: [], .libraries)], onFailure: { completion(nil) }) { [self] answers in
                 let outcome = answers[shard]?.outcomes.first
                 recordDigestIfUnchanged(of: outcome, \.libraries, in: shard)
                     ? completion(outcome) : recordReadFailure(.conflict) { completion(nil) }
@@ -290,7 +290,7 @@ final class CrossShardRowView: ProcedureRows {
     private func fetchWatchVersions(of keys: [Key], _ completion: @escaping (Outcome?) -> Void) {
         keysRequestedByCommand.formUnion(keys)
         guard let grouped = groupByShard(keys) else { return completion(nil) }
-        sendReads(grouped.mapValues { makeRead(of: [], .modifiedSlots(keys: $0)) }, orElse: { completion(nil) }) { answers in
+        sendReads(grouped.mapValues { makeRead(of: [], .modifiedSlots(keys: $0)) }, onFailure: { completion(nil) }) { answers in
             var versions: [Key: Int64?] = [:]
             for (shard, answer) in answers {
                 if case .integers(let own)? = answer.outcomes.first { versions.merge(zip(grouped[shard] ?? [], own)) { $1 } }
@@ -331,7 +331,7 @@ final class CrossShardRowView: ProcedureRows {
             read.ranges = own
             return read
         }
-        sendReads(reads, orElse: { completion(nil) }) { [self] answers in
+        sendReads(reads, onFailure: { completion(nil) }) { [self] answers in
             guard answers.allSatisfy({ recordDigestIfUnchanged(of: $0.value.outcomes[0], \.keySet, in: $0.key) }) else {
                 return recordReadFailure(.conflict) { completion(nil) }
             }
@@ -375,18 +375,18 @@ final class CrossShardRowView: ProcedureRows {
     }
 
     private func sendReads(
-        _ reads: [String: PartRead], orElse: @escaping () -> Void, then: @escaping (ConsistentRead.AnswersByShard) -> Void
+        _ reads: [String: PartRead], onFailure: @escaping () -> Void, then: @escaping (ConsistentRead.AnswersByShard) -> Void
     ) {
-        guard readFailure == nil else { return orElse() }
-        let silent = reads.keys.filter(shardLinks.isSilent).sorted()
-        guard silent.isEmpty else { return recordReadFailure(.silentShards(silent), orElse) }
+        guard readFailure == nil else { return onFailure() }
+        let silent = reads.keys.filter(shardLinks.isUnresponsive).sorted()
+        guard silent.isEmpty else { return recordReadFailure(.unresponsiveShards(silent), onFailure) }
         shardReadCount += reads.count
         let askedAt = shardLinks.clock.now()
-        let read = ReadInFlight(shards: reads.keys.sorted(), since: askedAt, orElse: orElse)
+        let read = ReadInFlight(shards: reads.keys.sorted(), since: askedAt, onFailure: onFailure)
         readInFlight = read
-        ConsistentRead(shardLinks: shardLinks) { [self] in if tryEnd(read) { recordReadFailure($0, orElse) } }.sendReads(reads) {
+        ConsistentRead(shardLinks: shardLinks) { [self] in if tryFinishRead(read) { recordReadFailure($0, onFailure) } }.sendReads(reads) {
             [self] answers in
-            guard tryEnd(read) else { return }
+            guard tryFinishRead(read) else { return }
             for (shard, answer) in answers {
                 if readRecordByShard[shard] == nil {
                     readRecordByShard[shard] = ShardReadRecord(
@@ -397,20 +397,20 @@ final class CrossShardRowView: ProcedureRows {
             }
             let text: String =
                 "a command across shards may read \(Self.fetchedBytesMax >> 20) MiB, and this one needs more: nothing happened"
-            fetchedByteCount <= Self.fetchedBytesMax ? then(answers) : recordReadFailure(.finalReply(.failed(.tooLarge(text))), orElse)
+            fetchedByteCount <= Self.fetchedBytesMax ? then(answers) : recordReadFailure(.finalReply(.failed(.tooLarge(text))), onFailure)
         }
     }
 
     /// Marks `read` as finished, or returns false if it was abandoned. The view continues after an abandoned prefetch, so another read may
     /// be in flight when the late answer comes.
-    private func tryEnd(_ read: ReadInFlight) -> Bool {
+    private func tryFinishRead(_ read: ReadInFlight) -> Bool {
         guard readInFlight === read else { return false }
         readInFlight = nil
         return true
     }
 
-    private func recordReadFailure(_ setback: AttemptSetback, _ then: () -> Void) {
-        readFailure = readFailure ?? setback
+    private func recordReadFailure(_ attemptFailure: AttemptFailure, _ then: () -> Void) {
+        readFailure = readFailure ?? attemptFailure
         then()
     }
 
@@ -420,7 +420,7 @@ final class CrossShardRowView: ProcedureRows {
 
     /// For a command that has written nothing, asks the shards whether the data that it read has changed since. If nothing has changed, all
     /// values existed together at one instant, and `completion` gets nil.
-    func validateReads(completion: @escaping (AttemptSetback?) -> Void) {
+    func validateReads(completion: @escaping (AttemptFailure?) -> Void) {
         guard readsNeedValidation else { return completion(nil) }
         let ranges = hasQueriedWholeKeyspace ? shardLayout.rangesByShard : [:]
         var checks: [String: PartRead] = [:]
@@ -431,7 +431,7 @@ final class CrossShardRowView: ProcedureRows {
             check.ranges = shard.preconditions.keySet == nil ? [] : ranges[name] ?? []
             checks[name] = check
         }
-        ConsistentRead(shardLinks: shardLinks, onSetback: completion).sendReads(checks) { [self] answers in
+        ConsistentRead(shardLinks: shardLinks, onAttemptFailure: completion).sendReads(checks) { [self] answers in
             let isUnchanged: Bool = answers.allSatisfy { name, answer in
                 answer.stamps == readRecordByShard[name]?.fetchedKeys.map(\.versionStamp)
                     && answer.outcomes.first.map(Preconditions.digest) == readRecordByShard[name]?.preconditions.keySet
@@ -454,7 +454,7 @@ final class CrossShardRowView: ProcedureRows {
         }
         let wall = lead(of: shardLinks.clock.wallMilliseconds(), over: shardLinks.clock.now())
         guard let ahead = all.max(by: { $0.least < $1.least }), let behind = all.min(by: { $0.most < $1.most }),
-            ahead.least - max(behind.most, wall) > Double(ClockReset.toleratedMilliseconds)
+            ahead.least - max(behind.most, wall) > Double(ClockReset.toleratedLeadMilliseconds)
         else { return nil }
         return
             "the time of \(ahead.name) is ahead of that of \(behind.name), so a TTL would be wrong: nothing happened; see DECREE RESETCLOCK"

@@ -12,7 +12,7 @@ package struct ElementReadAhead {
     /// Only a look-up of at most this many elements triggers read-ahead, since a command that asks for more is already reading in pages.
     /// The value covers the look-ups by which commands such as `SPOP` pick a random element.
     private static let smallLookUpElementsMax: Int = 32
-    private static let elementsPerPageSteps: [Int] = [128, 1024, 4096]
+    private static let readAheadPageSizes: [Int] = [128, 1024, 4096]
     private static let cachedBytesMax: Int = 32 << 20
     /// The memory that a cached element takes in addition to its key and value.
     private static let elementOverheadBytes: Int = 80
@@ -37,7 +37,7 @@ package struct ElementReadAhead {
         guard limit <= Self.smallLookUpElementsMax, cachedByteCount < Self.cachedBytesMax else { return [] }
         cacheMissesByCollection[number, default: 0] += 1
         guard
-            let count = Self.elementsPerPageSteps.prefix(
+            let count = Self.readAheadPageSizes.prefix(
                 max(cacheMissesByCollection[number, default: 0] - Self.cacheMissesBeforeReadAhead, 0)
             ).last
         else {

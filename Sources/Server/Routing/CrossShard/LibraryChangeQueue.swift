@@ -60,17 +60,17 @@ final class LibraryChangeQueue: CoordinatorTask {
             coordinator.shardLinks.checkAvailability([shard]) { [self] failure in
                 if let failure { return failWaitingRequests(failure) }
                 attempt.acquireLocks([shard: ReadWriteSet([key], isExclusive: true)]) {
-                    [self] setback in
-                    guard let setback else { return applyNextBatch { Self.unlock(attempt, in: shard, then: $0) } }
+                    [self] attemptFailure in
+                    guard let attemptFailure else { return applyNextBatch { Self.unlock(attempt, in: shard, then: $0) } }
                     attempt.releaseLocks()
-                    retry(after: setback)
+                    retry(after: attemptFailure)
                 }
             }
         }
     }
 
-    private func retry(after setback: AttemptSetback) {
-        if case .finalReply(let reply) = setback { return failWaitingRequests(reply) }
+    private func retry(after attemptFailure: AttemptFailure) {
+        if case .finalReply(let reply) = attemptFailure { return failWaitingRequests(reply) }
         guard coordinator.clock.now() - startedAt < coordinator.extendedRequestTimeout else {
             return failWaitingRequests(.outcome(.failed(.conflict)))
         }

@@ -15,9 +15,9 @@ struct SplitTransaction {
     private var watchedKeysByShard: [String: [WatchedKey]] = [:]
     private var commandsByShard: [String: [Command]] = [:]
     /// For each command in `commandsByShard`, the index of its client request within the batch. Empty unless the transaction is a batch.
-    private var positionsByShard: [String: [UInt32]] = [:]
+    private var batchPositionsByShard: [String: [UInt32]] = [:]
     /// The position in the batch of the command that is being distributed.
-    private var currentPosition: UInt32?
+    private var currentBatchPosition: UInt32?
     /// Where to find the outcome of each command of the original transaction.
     private var outcomeSources: [OutcomeSource] = []
 
@@ -28,7 +28,7 @@ struct SplitTransaction {
             watchedKeysByShard[shard, default: []].append(watched)
         }
         for (index, command) in whole.commands.enumerated() {
-            if whole.isBatch { currentPosition = whole.positions[index] }
+            if whole.isBatch { currentBatchPosition = whole.positions[index] }
             guard let source = distributeToShards(command, layout) else { return nil }
             outcomeSources.append(source)
         }
@@ -54,7 +54,7 @@ struct SplitTransaction {
 
     private mutating func append(_ command: Command, to shard: String) -> (shard: String, index: Int) {
         commandsByShard[shard, default: []].append(command)
-        if let currentPosition { positionsByShard[shard, default: []].append(currentPosition) }
+        if let currentBatchPosition { batchPositionsByShard[shard, default: []].append(currentBatchPosition) }
         return (shard, (commandsByShard[shard]?.count ?? 1) - 1)
     }
 
@@ -64,7 +64,8 @@ struct SplitTransaction {
                 (
                     $0,
                     Transaction(
-                        conditions: watchedKeysByShard[$0] ?? [], commands: commandsByShard[$0] ?? [], positions: positionsByShard[$0] ?? []
+                        conditions: watchedKeysByShard[$0] ?? [], commands: commandsByShard[$0] ?? [],
+                        positions: batchPositionsByShard[$0] ?? []
                     )
                 )
             })

@@ -5,14 +5,14 @@ import DecreeReplica
 import DecreeShardState
 
 /// Why an attempt at a command across shards did not succeed. In every case but `finalReply`, nothing has happened, and it can be retried.
-enum AttemptSetback {
+enum AttemptFailure {
     /// Another command has changed or locked a key.
     case conflict
     /// A shard has refused temporarily: the keys have moved, it grants no locks at the moment, or the transaction's number is too low. The
     /// command is retried after a delay, and gets this reply if its deadline passes.
     case retryLater(ServiceReply)
     /// These shards do not answer. The command gives up its thread, its locks and its position in the write queues, and waits for them.
-    case silentShards([String])
+    case unresponsiveShards([String])
     /// The command ends with this reply.
     case finalReply(ServiceReply)
 
@@ -61,7 +61,7 @@ final class TransactionAttempt {
     func renewLocksAndPrepares() { for shard in shardsWithLocksOrPrepares { shardLinks.keepTransactionAlive(id, at: shard) } }
 
     /// Takes the locks shard by shard, in the order of the shards' names, so that transactions can't deadlock.
-    func acquireLocks(_ locks: [String: ReadWriteSet], completion: @escaping (AttemptSetback?) -> Void) {
+    func acquireLocks(_ locks: [String: ReadWriteSet], completion: @escaping (AttemptFailure?) -> Void) {
         guard let shard = locks.keys.min(), let readWriteSet = locks[shard] else { return completion(nil) }
         invariant(!hasSentPrepares && lockedShards.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
         lockedShards.append(shard)
@@ -69,7 +69,7 @@ final class TransactionAttempt {
             .lock(id, readWriteSet, milliseconds: UInt32(clamping: Int64(Self.lockTimeToLive.milliseconds))), to: shard
         ) {
             [self] reply in
-            guard reply == .outcome(.done) else { return completion(setbackAfterRefusal(reply.withIndeterminateAsUnavailable)) }
+            guard reply == .outcome(.done) else { return completion(failureAfterRefusal(reply.withIndeterminateAsUnavailable)) }
             acquireLocks(locks.filter { $0.key != shard }, completion: completion)
         }
     }
@@ -81,8 +81,8 @@ final class TransactionAttempt {
 
     private func abort(in shards: [String]) { for shard in shards { shardLinks.sendTwoPhaseCommand(.abort(id), to: shard) { _ in } } }
 
-    private func setbackAfterRefusal(_ reply: ServiceReply) -> AttemptSetback {
-        guard case .outcome(let outcome) = reply, case .outdated(let floor) = Vote(outcome) else { return AttemptSetback(reply) }
+    private func failureAfterRefusal(_ reply: ServiceReply) -> AttemptFailure {
+        guard case .outcome(let outcome) = reply, case .outdated(let floor) = Vote(outcome) else { return AttemptFailure(reply) }
         coordinator.skipTransactionNumbers(through: floor)
         return .retryLater(.outcome(.failed(.conflict)))
     }
@@ -91,7 +91,7 @@ final class TransactionAttempt {
     /// the last shard in name order waits for locked keys instead of voting no. Only that shard can wait without risking a deadlock.
     func prepareAndCommit(
         _ parts: [String: ShardTransaction], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void,
-        failed: @escaping (AttemptSetback) -> Void
+        failed: @escaping (AttemptFailure) -> Void
     ) {
         invariant(!hasSentPrepares, "an identity is prepared once")
         hasSentPrepares = true
@@ -99,7 +99,7 @@ final class TransactionAttempt {
         undecidedParticipants = participants
         let waiting = mayWait && lockedShards.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
         abort(in: lockedShards.filter { parts[$0] == nil })
-        var votes = Votes(on: id, of: participants)
+        var votes = VoteTally(on: id, of: participants)
         var outcomes: [String: [Outcome]] = [:]
         var answered: [String] = []
         var doubt: ServiceReply?
@@ -119,7 +119,7 @@ final class TransactionAttempt {
                 case .commit(_, let slots)?: sendCommits(parts, slots, outcomes, committed: committed, failed: failed)
                 case _?:
                     abort(in: (wasDecided ? answered.suffix(1) : answered[...]).filter { !$0.isEmpty })
-                    if !wasDecided { failed(setbackAfterRefusal(reply)) }
+                    if !wasDecided { failed(failureAfterRefusal(reply)) }
                 case nil: if answered.count == participants.count, let doubt { failed(.finalReply(doubt)) }
                 }
             }
@@ -139,7 +139,7 @@ final class TransactionAttempt {
     private func sendCommits(
         _ parts: [String: ShardTransaction], _ slots: [PreparedSlot], _ known: [String: [Outcome]],
         committed: @escaping ([String: [Outcome]]) -> Void,
-        failed: @escaping (AttemptSetback) -> Void
+        failed: @escaping (AttemptFailure) -> Void
     ) {
         invariant(slots.map(\.shard) == parts.keys.sorted(), "a commit has the vote of every participant")
         var outcomes = known

@@ -21,7 +21,7 @@ final class UnresponsiveShardWait: CoordinatorTask {
         var wait = WaitingCommand(
             .coordinator, for: .unresponsiveShard, timeWaited: coordinator.clock.now() - startedAt, firstKey: waitingWrite.keys.first,
             connection: waitingWrite.connection)
-        wait.shardName = waitingWrite.shardNames.filter(coordinator.shardLinks.isSilent).min()
+        wait.shardName = waitingWrite.shardNames.filter(coordinator.shardLinks.isUnresponsive).min()
         return wait
     }
 

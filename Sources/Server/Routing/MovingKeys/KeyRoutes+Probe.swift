@@ -32,7 +32,7 @@ extension KeyRoutes {
     private func sendTestRead(along route: Route, completion: @escaping (ServiceReply) -> Void) {
         if let arriving = route.movingKeysExecutor, !arriving.haveKeysArrived { return arriving.locateKeys(completion: completion) }
         guard let owner = route.ownersOldestFirst.last else { return completion(.keysElsewhere) }
-        let inherited = unprobedRangesFromRemovedShards.filter { route.keys.contains($0.firstKey) }
+        let inherited = unprobedInheritedRanges.filter { route.keys.contains($0.firstKey) }
         // If there is no move of these keys to confirm, any answer from their shard is enough. The test read names no keys, so that no lock
         // can delay it.
         guard route.movingKeysExecutor != nil || !inherited.isEmpty else {
@@ -42,14 +42,14 @@ extension KeyRoutes {
         // receive them again.
         shardExecutor(owner).execute(.query(.transfers), isLocal: false) { [self] reply in
             guard let transfers = reply.decodedKeyTransfers else { return completion(reply) }
-            unprobedRangesFromRemovedShards.removeAll { inherited.contains($0) && transfers.serves($0.firstKey) }
+            unprobedInheritedRanges.removeAll { inherited.contains($0) && transfers.serves($0.firstKey) }
             completion(([route.keys.lower] + inherited.map(\.firstKey)).allSatisfy(transfers.serves) ? reply : .keysElsewhere)
         }
     }
 
     /// For each shard that this node has not yet seen serving all its keys, the shard from which it receives them.
     var keyMoveSourceByDestination: [ShardID: ShardID] {
-        routes.reduce(into: Dictionary(unprobedRangesFromRemovedShards.map { ($0.owningShard, $0.removedSourceShard) }) { $1 }) {
+        routes.reduce(into: Dictionary(unprobedInheritedRanges.map { ($0.owningShard, $0.removedSourceShard) }) { $1 }) {
             sources, route in
             guard route.movingKeysExecutor?.haveKeysArrived == false, let owner = route.ownersOldestFirst.last else { return }
             sources[owner] = route.ownersOldestFirst.dropLast().last

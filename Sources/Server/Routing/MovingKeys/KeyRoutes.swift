@@ -24,7 +24,7 @@ final class KeyRoutes {
 
     /// A range of keys that moved in from a shard which has since been removed from the cluster. That shard is recorded here, since the
     /// range's route now names only the present owner.
-    struct RangeFromRemovedShard: Hashable {
+    struct InheritedKeyRange: Hashable {
         let firstKey: Key
         let removedSourceShard: ShardID
         let owningShard: ShardID
@@ -32,7 +32,7 @@ final class KeyRoutes {
 
     /// The key ranges from removed shards that no test read has confirmed as readable yet. They need one, since their owner may have lost
     /// all its replicas after the keys arrived.
-    var unprobedRangesFromRemovedShards: [RangeFromRemovedShard] = []
+    var unprobedInheritedRanges: [InheritedKeyRange] = []
     /// The routes of all key ranges, sorted by key.
     private(set) var routes: [Route] = []
     private(set) var keyRangeExecutors: [any CommandExecutor] = []
@@ -59,7 +59,7 @@ final class KeyRoutes {
             earlier = earlier.drop { $0.keys.ends(before: stretch.keys.lower) }
             return makeRoute(stretch, after: earlier.prefix { $0.keys.overlaps(stretch.keys) }, cluster, timeMax)
         }
-        unprobedRangesFromRemovedShards = cluster.removedShards.isEmpty ? [] : Self.rangesFromRemovedShards(in: cluster.history)
+        unprobedInheritedRanges = cluster.removedShards.isEmpty ? [] : Self.inheritedKeyRanges(in: cluster.history)
         keyRangeExecutors = cluster.shards.map { shardExecutor($0.id) }
         routesByMergeTarget = keyRangeExecutors.map { _ in [] }
         let byOwner = Dictionary(grouping: routes.indices) { routes[$0].ownersOldestFirst.last }
@@ -76,11 +76,11 @@ final class KeyRoutes {
         anyShardHasSeveralRoutes = keyRangeExecutors.count > cluster.shards.count
     }
 
-    private static func rangesFromRemovedShards(in history: ShardHistory) -> [RangeFromRemovedShard] {
+    private static func inheritedKeyRanges(in history: ShardHistory) -> [InheritedKeyRange] {
         history.stretches.compactMap { stretch in
             guard let owner = stretch.holders.last, let source = stretch.holders.dropLast().last, history[source]?.isRemoved == true
             else { return nil }
-            return RangeFromRemovedShard(firstKey: stretch.keys.lower, removedSourceShard: source, owningShard: owner)
+            return InheritedKeyRange(firstKey: stretch.keys.lower, removedSourceShard: source, owningShard: owner)
         }
     }
 

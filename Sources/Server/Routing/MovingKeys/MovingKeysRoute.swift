@@ -62,7 +62,7 @@ final class MovingKeysRoute {
     /// have finished.
     private var undrainedOldRouteCount: Int = 0
     private var isSendingWaitingRequests: Bool = false
-    private var overtakingWatch = OvertakingWatch()
+    private var reorderingDetector = ReorderingDetector()
 
     /// With `isForLocalReads`, the route asks this node's own replicas instead of the leaders. A command fails if no shard has accepted it
     /// within `keyHandOverTimeout`.
@@ -156,7 +156,7 @@ final class MovingKeysRoute {
         guard request.lastRefusingLocation != location else { return request.completion(.keysElsewhere) }
         guard !request.isOvertaken else { return request.completion(.failed(.overtakenDuringKeyMove)) }
         requestsInFlight += 1
-        if needsOrder(request) { overtakingWatch.recordSend(of: request.connection) }
+        if mustKeepOrder(request) { reorderingDetector.recordSend(of: request.connection) }
         candidateShards[location.candidateShardIndex].executor().execute(
             request.command, isLocal: isForLocalReads, connection: request.connection
         ) {
@@ -180,7 +180,7 @@ final class MovingKeysRoute {
             waitingRequests.insert(
                 request, at: waitingRequests.firstIndex { $0.arrivalNumber > request.arrivalNumber } ?? waitingRequests.count)
         }
-        if needsOrder(request), let taken = overtakingWatch.record(reply, to: request.arrivalNumber, of: request.connection) {
+        if mustKeepOrder(request), let taken = reorderingDetector.recordReply(reply, to: request.arrivalNumber, of: request.connection) {
             markRequests(of: request.connection, asOvertakenBy: taken)
         }
         if reply != .keysElsewhere { request.completion(reply) }
@@ -188,13 +188,13 @@ final class MovingKeysRoute {
     }
 
     /// Whether the request must stay in order with its connection's other requests. Local reads after `READONLY` need not.
-    private func needsOrder(_ request: Request) -> Bool {
-        !isForLocalReads && OvertakingWatch.needsOrder(request.command, of: request.connection)
+    private func mustKeepOrder(_ request: Request) -> Bool {
+        !isForLocalReads && ReorderingDetector.mustKeepOrder(request.command, of: request.connection)
     }
 
     private func markRequests(of connection: ConnectionID, asOvertakenBy arrivalNumber: UInt64) {
         for (index, request) in waitingRequests.enumerated()
-        where request.arrivalNumber < arrivalNumber && request.connection == connection && needsOrder(request) {
+        where request.arrivalNumber < arrivalNumber && request.connection == connection && mustKeepOrder(request) {
             waitingRequests[index].isOvertaken = true
         }
     }

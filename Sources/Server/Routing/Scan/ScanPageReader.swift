@@ -8,7 +8,7 @@ import DecreeSharding
 /// full.
 struct ScanPageReader {
     let requestedKeyCount: Int
-    let begunAt: Instant
+    let startedAt: Instant
     let now: () -> Instant
     /// Returns the present cluster map. It is a closure because the map can change while a page goes from one shard to the next.
     let cluster: () -> ClusterDescription
@@ -35,7 +35,7 @@ struct ScanPageReader {
             }
             let keys = found.isEmpty ? more : found + more
             guard next == 0, following != 0, keys.count < requestedKeyCount, shardCount < Self.shardsPerPageMax,
-                now() - begunAt < Self.timeBudgetPerPage
+                now() - startedAt < Self.timeBudgetPerPage
             else {
                 return finish(keys, next: following)
             }

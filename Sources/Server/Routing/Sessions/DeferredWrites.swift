@@ -23,7 +23,7 @@ struct DeferredWrites {
     /// The lowest id that was answered since the last `processTimeouts`, and when the latest answer came. An answer extends the timeouts of
     /// the later writes of its session. Those can be long reads in the log, which a replica answers one by one, and which the leader can't
     /// confirm as still waiting.
-    private var answeredSinceLastPoll: (id: CommandID, at: Instant)?
+    private var lowestAnsweredSinceLastPoll: (id: CommandID, at: Instant)?
     /// When the leader is next asked for the outcomes of these writes.
     private(set) var nextOutcomePollAt: Instant = .distantFuture
 
@@ -81,7 +81,7 @@ struct DeferredWrites {
             break
         default:
             guard let write = remove(id) else { break }
-            answeredSinceLastPoll = (min(id, answeredSinceLastPoll?.id ?? id), now)
+            lowestAnsweredSinceLastPoll = (min(id, lowestAnsweredSinceLastPoll?.id ?? id), now)
             return write.completion
         }
         return nil
@@ -91,7 +91,7 @@ struct DeferredWrites {
     /// those that have waited so long that they should be cancelled (`overdue`), and the completions of the removed ones (`lost`).
     mutating func processTimeouts(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
         let ids = writes.keys.sorted()
-        if let (answered, time) = answeredSinceLastPoll.take() {
+        if let (answered, time) = lowestAnsweredSinceLastPoll.take() {
             for (id, write) in writes where id.session == answered.session && id > answered {
                 writes[id]?.presumedLostAt = max(write.presumedLostAt, time + timeout)
             }

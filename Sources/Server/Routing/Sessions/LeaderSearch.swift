@@ -71,7 +71,7 @@ struct LeaderSearch {
         presumedLeader = answered.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer
     }
 
-    mutating func skipSilentLeader() { if isAskingPeers { presumedLeader = nextPeer } }
+    mutating func skipUnresponsiveLeader() { if isAskingPeers { presumedLeader = nextPeer } }
 
     private var nextPeer: NodeID? {
         guard let presumedLeader, let index = peers.firstIndex(of: presumedLeader) else { return peers.first }

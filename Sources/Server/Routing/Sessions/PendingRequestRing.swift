@@ -4,7 +4,7 @@ import DequeModule
 /// A queue of requests that wait for an answer, numbered consecutively. They can be removed in any order, and the lowest unanswered number
 /// is known without a search.
 struct PendingRequestRing<Element> {
-    /// `cells` may have this many more answered requests than unanswered ones. Beyond that, the unanswered ones move to `overtaken`, so that
+    /// `cells` may have this many more answered requests than unanswered ones. Beyond that, the unanswered ones move to `stragglers`, so that
     /// memory does not grow while one request waits and others pass it.
     private static var answeredCellsMax: Int { 4096 }
 
@@ -14,7 +14,7 @@ struct PendingRequestRing<Element> {
     private var cells: Deque<Element?> = []
     private var firstCellNumber: UInt64
     /// The unanswered requests below `firstCellNumber`, ascending.
-    private var overtaken: Deque<(number: UInt64, element: Element)> = []
+    private var stragglers: Deque<(number: UInt64, element: Element)> = []
     private(set) var unansweredCount: Int = 0
 
     init(lowestUnansweredNumber: UInt64 = 1) {
@@ -37,14 +37,14 @@ struct PendingRequestRing<Element> {
     subscript(number: UInt64) -> Element? {
         if number >= firstCellNumber { return number < nextNumber ? cells[Int(number - firstCellNumber)] : nil }
         guard number >= lowestUnansweredNumber else { return nil }
-        let index = indexOfFirstOvertaken(from: number)
-        return index < overtaken.count && overtaken[index].number == number ? overtaken[index].element : nil
+        let index = indexOfFirstStraggler(from: number)
+        return index < stragglers.count && stragglers[index].number == number ? stragglers[index].element : nil
     }
 
     /// The lowest unanswered number that is not below `number`. If there is none, `nextNumber`.
     func firstUnansweredNumber(from number: UInt64) -> UInt64 {
-        if number < firstCellNumber, case let index = indexOfFirstOvertaken(from: number), index < overtaken.count {
-            return overtaken[index].number
+        if number < firstCellNumber, case let index = indexOfFirstStraggler(from: number), index < stragglers.count {
+            return stragglers[index].number
         }
         var next = min(max(number, firstCellNumber), nextNumber)
         while next < nextNumber, cells[Int(next - firstCellNumber)] == nil { next += 1 }
@@ -54,32 +54,32 @@ struct PendingRequestRing<Element> {
     mutating func remove(_ number: UInt64) -> Element? {
         guard let element = self[number] else { return nil }
         if number < firstCellNumber {
-            overtaken.remove(at: indexOfFirstOvertaken(from: number))
+            stragglers.remove(at: indexOfFirstStraggler(from: number))
         } else {
             cells[Int(number - firstCellNumber)] = nil
         }
         unansweredCount -= 1
         let areCellsSparse = cells.count > 2 * unansweredCount + Self.answeredCellsMax
         while let first = cells.first, first == nil || areCellsSparse {
-            if let first { overtaken.append((firstCellNumber, first)) }
+            if let first { stragglers.append((firstCellNumber, first)) }
             cells.removeFirst()
             firstCellNumber += 1
         }
-        lowestUnansweredNumber = overtaken.isEmpty ? firstCellNumber : overtaken[0].number
-        invariant(isEmpty == (cells.isEmpty && overtaken.isEmpty), "a ring that is not empty begins with an unanswered element")
+        lowestUnansweredNumber = stragglers.isEmpty ? firstCellNumber : stragglers[0].number
+        invariant(isEmpty == (cells.isEmpty && stragglers.isEmpty), "a ring that is not empty begins with an unanswered element")
         return element
     }
 
     /// The numbers of the requests that still wait for an answer, ascending.
     var unansweredNumbers: [UInt64] {
-        overtaken.map(\.number) + cells.indices.compactMap { cells[$0] == nil ? nil : firstCellNumber + UInt64($0) }
+        stragglers.map(\.number) + cells.indices.compactMap { cells[$0] == nil ? nil : firstCellNumber + UInt64($0) }
     }
 
-    private func indexOfFirstOvertaken(from number: UInt64) -> Int {
-        var range = overtaken.indices
+    private func indexOfFirstStraggler(from number: UInt64) -> Int {
+        var range = stragglers.indices
         while !range.isEmpty {
             let middle = range.lowerBound + range.count / 2
-            range = overtaken[middle].number < number ? middle + 1..<range.upperBound : range.lowerBound..<middle
+            range = stragglers[middle].number < number ? middle + 1..<range.upperBound : range.lowerBound..<middle
         }
         return range.lowerBound
     }

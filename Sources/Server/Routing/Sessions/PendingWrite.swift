@@ -21,7 +21,7 @@ final class PendingWrite {
     var isQueuedAtLeader: Bool = false
     /// Whether the shard has refused this write because its session had expired.
     var wasRefusedForExpiredSession: Bool = false
-    var wasRefusedAsLong: Bool = false
+    var wasRefusedAsLongRunning: Bool = false
     let completion: ShardClient.Completion?
 
     init(mutation: Mutation, connection: ConnectionID = .nodeInternal, deadline: Instant, completion: ShardClient.Completion?) {
@@ -40,7 +40,7 @@ final class PendingWrite {
     /// The mutation to send. The first attempt identifies scripts only by their hashes, and later attempts carry their source too.
     var mutationForNextAttempt: Mutation {
         guard case .procedure(var procedure) = mutation else { return mutation }
-        if totalSendCount == 0 { procedure.dropTexts() }
+        if totalSendCount == 0 { procedure.dropScriptTexts() }
         return .procedure(procedure)
     }
 
@@ -52,7 +52,7 @@ final class PendingWrite {
     }
 
     var isPlainTransaction: Bool { if case .transaction(let transaction) = mutation { transaction.reply == nil } else { false } }
-    var keepsSession: Bool { if case .keepSession = mutation { true } else { false } }
+    var isSessionKeepAlive: Bool { if case .keepSession = mutation { true } else { false } }
     var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
     var isLockRequest: Bool { if case .twoPhase(let step) = mutation { step.isLock } else { false } }
 

@@ -11,9 +11,9 @@ import DecreeSharding
 /// When an answer is overdue, or the leader changes, the client resends all unanswered commands in order. Writes that have already been
 /// applied are not applied again: the shard answers them from the outcomes that it stores for the session.
 final class ShardClient {
-    private static let uncongestedBytesMax: Int = 128 << 10
+    private static let congestionThresholdBytes: Int = 128 << 10
     /// The lowest bandwidth assumed for the link to the leader, used to estimate how long writes can be in transit.
-    private static let bytesPerMillisecondMin: Int = 200
+    private static let slowLinkBytesPerMillisecond: Int = 200
     /// The delay before a retry after a refusal.
     private static let retryDelayAfterRefusal = TimeSpan.milliseconds(10)
     /// While the leader keeps reporting the oldest write as queued, that write's timeout is extended, by at most this many request
@@ -60,28 +60,28 @@ final class ShardClient {
     private var pendingWrites = PendingRequestRing<PendingWrite>()
     /// A batch of writes that share one log entry is a single element of `pendingWrites`. This counts each batch's writes beyond the first,
     /// so that `unansweredWriteCount` includes them.
-    private var piggybackedWriteCount = 0
+    private var extraBatchedWriteCount = 0
     private var sendPass = WriteSendPass(from: 1)
     /// The most writes that may be in flight, not counting those that the leader has reported as queued. A leader that refuses one write
     /// also refuses all later ones, which then have to be sent again. So a refusal halves this window, and each answer widens it by one.
     private var sendWindow = UInt64.max
     /// The sequence numbers of the last `keepSession` that was queued, and of the last that was answered. Each tells the shard which earlier
     /// writes are unanswered, and the shard then stores no outcomes for the others.
-    private var lastKeepSession: (queued: UInt64, answered: UInt64) = (0, 0)
+    private var lastKeepAliveSequences: (queued: UInt64, answered: UInt64) = (0, 0)
     private var lastSentAt = Instant.zero
     /// When an answer last removed the write at the front of `pendingWrites`. No write times out until a full request timeout after this,
     /// so that writes do not fail in a backlog that is making progress.
     private var lastWriteProgressAt = Instant.zero
     /// When the leader last reported that the oldest write is still in its queue. No write times out until a full request timeout after
     /// this.
-    private var lastQueuedNoticeAt = Instant.zero
+    private var lastStillQueuedReportAt = Instant.zero
     private var deferredWrites: DeferredWrites
     let pendingQueries: PendingQueries
     private var retryAt: Instant?
     /// Nothing is resent before this time: overdue writes may still be in transit on a slow link, and copies would only add delay.
     private var resendPostponedUntil = Instant.zero
     /// Whether the connection to the leader has closed since all writes were last sent. If so, none of them can still be in transit.
-    private var hasLostStream: Bool = false
+    private var hasLeaderStreamClosed: Bool = false
     /// The connections whose writes the next retry resends. Nil means all connections.
     private var connectionsToRetry: Set<ConnectionID>?
     /// Whether a retry may resend only the refused connections' writes. That is safe once this leader has refused a transaction as too
@@ -116,7 +116,7 @@ final class ShardClient {
 
     private var leader: NodeID? { leaderSearch.presumedLeader }
     var waitingCommands: [WaitingCommand] { deferredWrites.waitingCommands(at: timing.now) }
-    var unansweredWriteCount: Int { pendingWrites.unansweredCount + deferredWrites.count + piggybackedWriteCount }
+    var unansweredWriteCount: Int { pendingWrites.unansweredCount + deferredWrites.count + extraBatchedWriteCount }
     var remainingWriteCapacity: Int { limits.unansweredClientWritesMax - unansweredWriteCount }
     var unansweredQueryCount: Int { pendingQueries.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
@@ -130,11 +130,11 @@ final class ShardClient {
         if let refusal = limits.tooLargeError(of: .mutation(mutation)) { return completion(.failed(refusal)) }
         guard remainingWriteCapacity > 0 else { return completion(.failed(clientErrors.queueFull)) }
         guard !deferredWrites.hasWrite(of: connection, outside: session.id) else {
-            return completion(.failed(clientErrors.behindFormerSession))
+            return completion(.failed(clientErrors.blockedByPreviousSession))
         }
         openSessionIfNeeded()
-        if pendingWrites.nextNumber - max(pendingWrites.lowestUnansweredNumber, lastKeepSession.queued) >= Sessions.outcomesMax / 2 {
-            queueKeepSession()
+        if pendingWrites.nextNumber - max(pendingWrites.lowestUnansweredNumber, lastKeepAliveSequences.queued) >= Sessions.outcomesMax / 2 {
+            queueSessionKeepAlive()
         }
         _ = pendingWrites.append(
             PendingWrite(mutation: mutation, connection: connection, deadline: timing.now + requestTimeout, completion: completion))
@@ -143,9 +143,9 @@ final class ShardClient {
 
     func write(_ shared: SharedWrites, of connection: ConnectionID, completion: @escaping Completion) {
         let extraCount = shared.writes.count - 1
-        piggybackedWriteCount += extraCount
+        extraBatchedWriteCount += extraCount
         write(.shared(shared), of: connection) { [unowned self] reply in
-            piggybackedWriteCount -= extraCount
+            extraBatchedWriteCount -= extraCount
             completion(reply)
         }
     }
@@ -160,13 +160,14 @@ final class ShardClient {
     private func dropSession() {
         session = .none
         pendingWrites = PendingRequestRing()
-        lastKeepSession = (0, 0)
+        lastKeepAliveSequences = (0, 0)
         allowsPartialRetries = false
         connectionsToRetry = nil
     }
 
-    private func queueKeepSession() {
-        lastKeepSession.queued = pendingWrites.append(PendingWrite(mutation: .keepSession(), deadline: .distantFuture, completion: nil))
+    private func queueSessionKeepAlive() {
+        lastKeepAliveSequences.queued = pendingWrites.append(
+            PendingWrite(mutation: .keepSession(), deadline: .distantFuture, completion: nil))
     }
 
     private func openSessionIfNeeded() {
@@ -186,7 +187,7 @@ final class ShardClient {
 
     func streamClosed(to node: NodeID) {
         guard node == leader, !pendingWrites.isEmpty else { return }
-        hasLostStream = true
+        hasLeaderStreamClosed = true
         resendPostponedUntil = .zero
         timing.scheduleEndOfIteration()
     }
@@ -199,13 +200,13 @@ final class ShardClient {
     }
 
     private func resendAll() {
-        hasLostStream = false
+        hasLeaderStreamClosed = false
         resend(in: WriteSendPass(from: pendingWrites.lowestUnansweredNumber))
     }
 
     private func retryAtSameLeader() {
         let first = pendingWrites.lowestUnansweredNumber
-        let partial = connectionsToRetry.map { sendPass.repeated(from: first, for: $0) }
+        let partial = connectionsToRetry.map { sendPass.makePartialResendPass(from: first, for: $0) }
         resend(in: partial ?? WriteSendPass(from: first, skipResendBelowSequence: sendPass.skipResendBelowSequence))
     }
 
@@ -228,7 +229,7 @@ final class ShardClient {
         let now = timing.now
         // The shard stores the outcomes of all writes from `base` on, but at most `Sessions.outcomesMax` for a session. So send no write
         // that is further ahead than that.
-        let base = max(pendingWrites.lowestUnansweredNumber, lastKeepSession.answered)
+        let base = max(pendingWrites.lowestUnansweredNumber, lastKeepAliveSequences.answered)
         let end = min(pendingWrites.nextNumber, base + UInt64(Sessions.outcomesMax))
         while sendPass.nextSequenceToSend < end,
             sendPass.nextSequenceToSend < sendPass.sendWindowStartSequence
@@ -243,9 +244,9 @@ final class ShardClient {
             let isOrdered = write.connection.isRealClientConnection
             let lastDeferred = isOrdered ? deferredWrites.lastSequence(of: write.connection, in: id) : 0
             let previous = sendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred)
-            if sendPass.skips(write, at: number) { continue }
+            if sendPass.shouldSkip(write, at: number) { continue }
             var mutation = write.mutationForNextAttempt
-            if write.keepsSession, number > pendingWrites.lowestUnansweredNumber {
+            if write.isSessionKeepAlive, number > pendingWrites.lowestUnansweredNumber {
                 mutation = .keepSession(unanswered: Array(pendingWrites.unansweredNumbers.prefix { $0 < number }))
                 // Mark the keep-alive as unordered, so that `handleLostSession` infers nothing about the other writes from its refusal.
                 write.predecessorSequence = 0
@@ -280,7 +281,7 @@ final class ShardClient {
             write.isQueuedAtLeader = true
             write.lastSentAt = timing.now
             if sequence == oldestSequenceWithDeadline, write.connection.isRealClientConnection || write.procedure != nil {
-                lastQueuedNoticeAt = min(
+                lastStillQueuedReportAt = min(
                     write.lastSentAt, max(write.deadline, lastWriteProgressAt) + requestTimeout * Self.queuedWriteTimeoutMultiplier)
             }
             sendPendingWrites()
@@ -323,9 +324,9 @@ final class ShardClient {
         case .failed(.outOfOrder), .failed(.sessionFull), .failed(.takesLong):
             // Count the first refusal of a long transaction as progress. Each such refusal takes the shard some time, and the writes queued
             // behind many of them must not time out.
-            if outcome == .failed(.takesLong), !exchange(&write.wasRefusedAsLong, with: true) { lastWriteProgressAt = timing.now }
-            if outcome == .failed(.sessionFull), pendingWrites.hasGaps, pendingWrites[lastKeepSession.queued] == nil {
-                queueKeepSession()
+            if outcome == .failed(.takesLong), !exchange(&write.wasRefusedAsLongRunning, with: true) { lastWriteProgressAt = timing.now }
+            if outcome == .failed(.sessionFull), pendingWrites.hasGaps, pendingWrites[lastKeepAliveSequences.queued] == nil {
+                queueSessionKeepAlive()
             }
             if outcome == .failed(.takesLong) { allowsPartialRetries = true }
             // Send again. If a transaction was too long, the leader now runs it by itself. Resending everything makes space in a
@@ -354,7 +355,7 @@ final class ShardClient {
                 session = .open(id)
                 sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
             }
-            if write.keepsSession { lastKeepSession.answered = max(lastKeepSession.answered, sequence) }
+            if write.isSessionKeepAlive { lastKeepAliveSequences.answered = max(lastKeepAliveSequences.answered, sequence) }
             write.completion?(.outcome(write.clientOutcome(from: outcome)))
         }
     }
@@ -388,8 +389,8 @@ final class ShardClient {
 
     private func removeWrite(answered sequence: UInt64) {
         let isOldest = sequence == pendingWrites.lowestUnansweredNumber
-        let isOfClient = pendingWrites.remove(sequence)?.deadline != .distantFuture
-        if isOldest, isOfClient, !pendingWrites.isEmpty { lastWriteProgressAt = timing.now }
+        let isFromClient = pendingWrites.remove(sequence)?.deadline != .distantFuture
+        if isOldest, isFromClient, !pendingWrites.isEmpty { lastWriteProgressAt = timing.now }
         guard sendWindow < .max else { return }
         sendWindow = sendWindow < UInt64(limits.unansweredClientWritesMax) ? sendWindow + 1 : .max
     }
@@ -468,7 +469,7 @@ final class ShardClient {
             if write.possiblyAppliedSendCount > 0 {
                 failed.append((completion, clientErrors.indeterminate))
             } else if deferredWrites.hasWrite(of: write.connection, outside: nil) {
-                failed.append((completion, clientErrors.behindFormerSession))
+                failed.append((completion, clientErrors.blockedByPreviousSession))
             } else {
                 retries.append(write)
             }
@@ -527,14 +528,15 @@ final class ShardClient {
         guard let write = pendingWrites[number], write.possiblyAppliedSendCount > 0, number < sendPass.nextSequenceToSend else {
             return .distantFuture
         }
-        return write.lastSentAt + resendTimeout * Int64(hasLostStream ? 1 : 1 + write.encodedByteCount / Settings.longEntryBytes)
+        return write.lastSentAt + resendTimeout
+            * Int64(hasLeaderStreamClosed ? 1 : 1 + write.encodedByteCount / Settings.largeEntryBytesMin)
     }
 
     /// When the next write times out. Only the oldest write with a deadline has to be checked, since deadlines ascend with the sequence
     /// numbers. The commands that open and renew the session have no deadline.
     private var nextWriteTimeoutAt: Instant {
         guard let number = oldestSequenceWithDeadline, let write = pendingWrites[number] else { return .distantFuture }
-        return max(write.deadline, max(lastWriteProgressAt, lastQueuedNoticeAt) + requestTimeout)
+        return max(write.deadline, max(lastWriteProgressAt, lastStillQueuedReportAt) + requestTimeout)
     }
 
     private var oldestSequenceWithDeadline: UInt64? {
@@ -559,7 +561,7 @@ final class ShardClient {
         } else if retryAt == nil, now >= max(resendDueAt, resendPostponedUntil) {
             resendOverdueCommands(at: now)
         }
-        if now >= nextKeepAliveAt { queueKeepSession() }
+        if now >= nextKeepAliveAt { queueSessionKeepAlive() }
         sendPendingWrites()
     }
 
@@ -567,18 +569,18 @@ final class ShardClient {
         let sent = pendingWrites.unansweredNumbers.prefix { [end = sendPass.nextSequenceToSend] in $0 < end }
             .compactMap { pendingWrites[$0] }
         func byteCount(of writes: [PendingWrite]) -> Int { writes.reduce(0) { $0 + $1.encodedByteCount } }
-        let onTheirWay = hasLostStream || leader == localNode ? [] : sent.filter { !$0.isQueuedAtLeader }
+        let onTheirWay = hasLeaderStreamClosed || leader == localNode ? [] : sent.filter { !$0.isQueuedAtLeader }
         // Give the writes time to cross a slow link, but leave enough of the request timeout for a second attempt. A node without a replica
         // does not wait, since resending is its only way to notice that the leader is gone.
         if !leaderSearch.isAskingPeers, let oldest = onTheirWay.first {
-            let transit = TimeSpan.milliseconds(Int64(byteCount(of: onTheirWay) / Self.bytesPerMillisecondMin))
+            let transit = TimeSpan.milliseconds(Int64(byteCount(of: onTheirWay) / Self.slowLinkBytesPerMillisecond))
             resendPostponedUntil = oldest.lastSentAt + min(transit, requestTimeout / 5 * 3)
             guard now >= resendPostponedUntil else { return }
         }
         // Shrink the send window only if enough bytes are in flight to suggest congestion. Otherwise a small window would only hold other
         // connections' writes behind a slow pipeline, since a session sends in order.
-        if byteCount(of: sent) > Self.uncongestedBytesMax { shrinkSendWindow() }
-        leaderSearch.skipSilentLeader()
+        if byteCount(of: sent) > Self.congestionThresholdBytes { shrinkSendWindow() }
+        leaderSearch.skipUnresponsiveLeader()
         resendAll()
     }
 

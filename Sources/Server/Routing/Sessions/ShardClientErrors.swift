@@ -28,7 +28,7 @@ struct ShardClientErrors {
             "shard \(shardName) has too many sessions, since nodes have restarted too often; they expire within minutes: nothing happened")
     }
 
-    var behindFormerSession: ServiceFailure {
+    var blockedByPreviousSession: ServiceFailure {
         .unavailable("an earlier write of this connection still waits in shard \(shardName): nothing happened")
     }
 

@@ -15,7 +15,7 @@ struct WriteSendPass {
     /// would do harm if the session then expired: the client could no longer tell whether they were applied.
     var skipResendBelowSequence: UInt64
     /// Set if this pass resends only the writes of `connections`. Other connections' writes below `sentBelow` were already sent.
-    private var partial: (connections: Set<ConnectionID>, sentBelow: UInt64)?
+    private var partialResend: (connections: Set<ConnectionID>, sentBelow: UInt64)?
     /// The sequence number from which writes count against the limit on writes in flight. All earlier writes are answered, or the leader
     /// has reported them as queued.
     private(set) var sendWindowStartSequence: UInt64
@@ -32,17 +32,17 @@ struct WriteSendPass {
     }
 
     /// Returns the next pass, which resends only the writes of `connections`.
-    func repeated(from first: UInt64, for connections: Set<ConnectionID>) -> WriteSendPass {
+    func makePartialResendPass(from first: UInt64, for connections: Set<ConnectionID>) -> WriteSendPass {
         var next = WriteSendPass(from: first)
-        next.partial = (connections, nextSequenceToSend)
+        next.partialResend = (connections, nextSequenceToSend)
         return next
     }
 
     /// Whether the leader has the write already, so that this pass does not send it.
-    func skips(_ write: PendingWrite, at number: UInt64) -> Bool {
+    func shouldSkip(_ write: PendingWrite, at number: UInt64) -> Bool {
         guard write.possiblyAppliedSendCount > 0 else { return false }
         return number < skipResendBelowSequence
-            || partial.map { number < $0.sentBelow && !$0.connections.contains(write.connection) } == true
+            || partialResend.map { number < $0.sentBelow && !$0.connections.contains(write.connection) } == true
     }
 
     mutating func advanceSendWindowStart(in writes: PendingRequestRing<PendingWrite>) {
@@ -72,7 +72,7 @@ struct WriteSendPass {
         write.predecessorSequence = nil
         let message = lastSentSequence
         // The leader may have applied a skipped write meanwhile, and would then refuse a message that names it.
-        if partial == nil || !skips(write, at: number) { lastSentSequence = number }
+        if partialResend == nil || !shouldSkip(write, at: number) { lastSentSequence = number }
         guard write.completion != nil else { return (message, 0) }
         if case .twoPhase = write.mutation {
             write.predecessorSequence = 0

@@ -17,8 +17,8 @@ final class FeatureLevelGate {
     private var heldCommands: [(command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)] = []
     private var connectionsWithHeldCommands: Set<ConnectionID> = []
     /// When the leader may next be asked for the feature level. It is `distantFuture` while such a query is in flight.
-    private var nextQueryAt = Instant.zero
-    private var queryFailure: ServiceFailure?
+    private var nextLevelQueryAt = Instant.zero
+    private var lastLevelQueryFailure: ServiceFailure?
 
     init(_ clients: ShardClients, _ settings: ShardServer.Settings, _ timing: any TimingPort) {
         self.clients = clients
@@ -29,7 +29,7 @@ final class FeatureLevelGate {
     var heldCommandCount: Int { heldCommands.count }
 
     /// The next moment at which `tick` has something to do.
-    var nextTickAt: Instant { heldCommands.first.map { min($0.until, nextQueryAt) } ?? .distantFuture }
+    var nextTickAt: Instant { heldCommands.first.map { min($0.until, nextLevelQueryAt) } ?? .distantFuture }
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
         if clients.featureLevel.allows(command), !connectionsWithHeldCommands.contains(connection) {
@@ -54,22 +54,24 @@ final class FeatureLevelGate {
         heldCommands.removeFirst(overdue.count)
         if heldCommands.allSatisfy({ clients.featureLevel.allows($0.command) }) {
             releaseHeldCommands()
-        } else if timing.now >= nextQueryAt {
-            nextQueryAt = .distantFuture
+        } else if timing.now >= nextLevelQueryAt {
+            nextLevelQueryAt = .distantFuture
             clients.dispatchWithoutLevelCheck(.query(.featureLevel), of: .nodeInternal) { [weak self] in self?.handleLevelReply($0) }
         }
-        for held in overdue { held.completion(.failed(queryFailure ?? .unavailable("no leader was reached in time: nothing happened"))) }
+        for held in overdue {
+            held.completion(.failed(lastLevelQueryFailure ?? .unavailable("no leader was reached in time: nothing happened")))
+        }
     }
 
     private func handleLevelReply(_ reply: ServiceReply) {
-        nextQueryAt = timing.now + Self.retryDelay
+        nextLevelQueryAt = timing.now + Self.retryDelay
         switch reply {
-        case .failed(let failure): queryFailure = failure
+        case .failed(let failure): lastLevelQueryFailure = failure
         case .outcome(.integer(let level)) where level >= FeatureLevel.floor.rawValue:
-            queryFailure = nil
+            lastLevelQueryFailure = nil
             clients.raiseFeatureLevel(to: FeatureLevel(rawValue: UInt16(clamping: level)))
             releaseHeldCommands()
-        case .outcome: queryFailure = .featureLevelNotReached(.floor)
+        case .outcome: lastLevelQueryFailure = .featureLevelNotReached(.floor)
         }
     }
 

@@ -19,7 +19,7 @@ package final class ShardAccess {
     private var reportsKeyChanges = false
     /// Whether reads that would use the local replica go to the leader instead. That holds from the closing of a replica until the next one
     /// has caught up.
-    private var sendsReadOnlyModeReadsToLeader = false
+    private var forwardsLocalReadsToLeader = false
     /// While a replica is closed in order to be reopened, the last slot that it had applied. Otherwise nil. The reopened replica skips the
     /// keyspace events up to this slot, since they have been reported already.
     private var appliedSlotAtReplicaClose: Slot?
@@ -79,7 +79,7 @@ package final class ShardAccess {
         // other nodes report meanwhile, or subscribers would get them twice.
         shardClients.onKeysChanged = { [unowned self] in onKeysChanged(isReturning ? $0?.withoutKeyspaceEvents : $0) }
         server.close()
-        sendsReadOnlyModeReadsToLeader = true
+        forwardsLocalReadsToLeader = true
         restartKeyChangeReports()
         timing.scheduleEndOfIteration()
     }
@@ -156,8 +156,8 @@ extension ShardAccess: CommandExecutor {
             shardClients.execute(command, of: connection, completion: completion)
             return timing.scheduleEndOfIteration()
         }
-        if isLocal, sendsReadOnlyModeReadsToLeader, localReplicaServer.checkTableIsFreshEnough() { sendsReadOnlyModeReadsToLeader = false }
-        guard isLocal, !sendsReadOnlyModeReadsToLeader else {
+        if isLocal, forwardsLocalReadsToLeader, localReplicaServer.checkTableIsFreshEnough() { forwardsLocalReadsToLeader = false }
+        guard isLocal, !forwardsLocalReadsToLeader else {
             return localReplicaServer.execute(command, isLocal: false, connection: connection, completion: completion)
         }
         localReplicaServer.execute(command, isLocal: true, connection: connection) { [weak self] reply in

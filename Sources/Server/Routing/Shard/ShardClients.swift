@@ -121,7 +121,7 @@ package final class ShardClients: ClientPort {
     }
 
     package func learnLeaderFromStatus(_ status: GroupStatus?) {
-        mainClient.pendingQueries.localReplicaHasReadLease = status?.readsUnder != nil && status?.leads == nil
+        mainClient.pendingQueries.localReplicaHasReadLease = status?.readBallot != nil && status?.leads == nil
         updateLeader(status?.leader, isNotMember: status?.isMember != true)
     }
 

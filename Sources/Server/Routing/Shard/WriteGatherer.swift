@@ -49,9 +49,9 @@ final class WriteGatherer {
         guard writes.count > 1 else {
             return client.write(.write(writes.removeLast()), of: connection, completion: completions.removeLast())
         }
-        // Switch the writes to the Redis-compatible behaviour of newer feature levels (`Corrections`). The leader normally does that, but
+        // Switch the writes to the Redis-compatible behaviour of newer feature levels (`LegacyWriteFixes`). The leader normally does that, but
         // would have to decode each write. It is safe here, since writes are gathered only at a level that is high enough.
-        let shared = SharedWrites(writes.map(Corrections.applied))
+        let shared = SharedWrites(writes.map(LegacyWriteFixes.applied))
         let completions = completions
         writes.removeAll(keepingCapacity: true)
         self.completions.removeAll(keepingCapacity: true)

@@ -8,12 +8,12 @@ package import DecreeStorage
 /// One generation of `decree backup --follow`, as a restore reads it.
 package struct BackupGeneration: Sendable {
     package let directory: String
-    let manifest: FollowManifest
+    let manifest: GenerationManifest
     /// Notes for the operator on why this generation was chosen.
     private(set) var notes: [String] = []
-    private(set) var hold: GenerationReadLock?
+    private(set) var readLock: GenerationReadLock?
 
-    package init(_ manifest: FollowManifest, in directory: String) {
+    package init(_ manifest: GenerationManifest, in directory: String) {
         self.manifest = manifest
         self.directory = directory
     }
@@ -23,8 +23,8 @@ package struct BackupGeneration: Sendable {
     static func find(_ point: RestorePoint, in path: String, salvages: Bool = false) throws -> BackupGeneration? {
         // Prefer an intact generation to salvaging: a copy of a running follower's directory often has a truncated newest snapshot.
         if salvages, let whole = try? find(point, in: path) { return whole }
-        let listed = try FollowManifest.all(inCopy: path)
-        let unlisted = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
+        let listed = try GenerationManifest.all(inCopy: path)
+        let unlisted = GenerationManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
         guard !listed.isEmpty else {
             guard let first = unlisted.first else { return nil }
             throw ExitFailure.configuration("\(first) has no complete restore point: wait for the follower, or copy its directory again")
@@ -38,25 +38,26 @@ package struct BackupGeneration: Sendable {
                 all.insert(BackupGeneration(manifest, in: directory), at: 0)
                 continue
             }
-            let hold = GenerationReadLock(directory)
+            let readLock = GenerationReadLock(directory)
             let rounds = RoundFiles(in: directory, StorageEnvironment.onRealFileSystem().fileSystem)
             if point == .end, !salvages, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
                 throw ExitFailure.inputOutput(
                     "\(damaged) has a damaged line; --until \(TimeText.of(manifest.until)) does without it")
             }
-            let copy = try GenerationCopy(manifest, in: directory, environment: .onRealFileSystem(), salvages: salvages)
+            let copy = try GenerationContents(manifest, in: directory, environment: .onRealFileSystem(), salvages: salvages)
             if let held = copy.manifest {
                 all.insert(BackupGeneration(held, in: directory), at: 0)
-                all[0].hold = hold
+                all[0].readLock = readLock
             }
-            guard let shortfall = copy.shortfall else { continue }
+            guard let incompleteReason = copy.incompleteReason else { continue }
             let time = copy.manifest.map { TimeText.of($0.until) }
             guard !copy.isDamaged || point != .end || salvages else {
-                throw ExitFailure.inputOutput("\(shortfall); --until \(time ?? "with an instant of an earlier generation") does without it")
+                throw ExitFailure.inputOutput(
+                    "\(incompleteReason); --until \(time ?? "with an instant of an earlier generation") does without it")
             }
             let reach: String =
                 time.map { "is complete only up to \($0), not \(TimeText.of(manifest.until))" } ?? "has no complete restore point"
-            notes.append("\(directory) \(reach): \(shortfall)")
+            notes.append("\(directory) \(reach): \(incompleteReason)")
         }
         guard let newest = all.max(by: { $0.manifest.until < $1.manifest.until }) else {
             throw ExitFailure.inputOutput("\(notes[0]); if this is a copy, copy the follower's directory again")
@@ -70,7 +71,7 @@ package struct BackupGeneration: Sendable {
                     + "for the keys of the earlier one, use --from \(former.directory)")
         }
         found.notes +=
-            notes + unlisted.filter(FollowManifest.isCutShort).map { "\($0) is left out: its \(FollowManifest.name) is cut short" }
+            notes + unlisted.filter(GenerationManifest.isTruncated).map { "\($0) is left out: its \(GenerationManifest.name) is cut short" }
         return found
     }
 
@@ -122,24 +123,24 @@ package struct BackupGeneration: Sendable {
     /// Verifies the snapshots, which reads all of them in full.
     func checkFiles() throws(ExitFailure) { for shard in manifest.shards where shard.slot > 0 { try checkSnapshot(of: shard) } }
 
-    func checkSnapshot(of shard: FollowManifest.Shard) throws(ExitFailure) {
-        let path = FollowManifest.tablePath(of: shard.name, in: directory)
-        try BackupManifest.requireUnchangedTable(path, bytes: shard.bytes, hash: shard.hash, shard.seal, listedIn: FollowManifest.name)
+    func checkSnapshot(of shard: GenerationManifest.Shard) throws(ExitFailure) {
+        let path = GenerationManifest.tablePath(of: shard.name, in: directory)
+        try BackupManifest.requireUnchangedTable(path, bytes: shard.bytes, hash: shard.hash, shard.seal, listedIn: GenerationManifest.name)
     }
 
     /// Copies each shard's snapshot to its `path`, and pairs it with its log.
-    package func shards(environment: StorageEnvironment, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
+    package func shards(environment: StorageEnvironment, path: (_ shard: String) -> String) throws(StorageError) -> [TableWithLog] {
         try manifest.shards.map { (shard) throws(StorageError) in
             let table = BackupTable(path: path(shard.name), environment: environment)
             try copySnapshot(of: shard, to: table, environment)
-            return try logged(shard, table, environment)
+            return try loggedShard(shard, table, environment)
         }
     }
 
-    func copySnapshot(of shard: FollowManifest.Shard, to table: BackupTable, _ environment: StorageEnvironment) throws(StorageError) {
+    func copySnapshot(of shard: GenerationManifest.Shard, to table: BackupTable, _ environment: StorageEnvironment) throws(StorageError) {
         guard shard.slot > 0 else { return try table.makeEmpty(for: ReplicaOwner(backupOf: shard.name, in: manifest.cluster)) }
         try environment.fileSystem.delete(table.path)
-        try environment.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
+        try environment.fileSystem.copy(GenerationManifest.tablePath(of: shard.name, in: directory), to: table.path)
     }
 
     /// The cluster as the generation's cluster file describes it. Nil if there is no such file.
@@ -150,7 +151,7 @@ package struct BackupGeneration: Sendable {
     }
 
     /// Like `shards`, but each table gets only the intact rows of its snapshot.
-    func salvagedShards(found: inout SalvageReport, path: (_ shard: String) -> String) throws -> [LoggedShard] {
+    func salvagedShards(found: inout SalvageReport, path: (_ shard: String) -> String) throws -> [TableWithLog] {
         try manifest.shards.map { shard in
             let table = BackupTable(path: path(shard.name), environment: .onRealFileSystem())
             let owner = ReplicaOwner(backupOf: shard.name, in: manifest.cluster)
@@ -158,18 +159,19 @@ package struct BackupGeneration: Sendable {
                 try table.makeEmpty(for: owner)
                 found.losses[shard.name] = TableLosses()
             } else {
-                let source = try DamagedTable(path: FollowManifest.tablePath(of: shard.name, in: directory))
+                let source = try DamagedTable(path: GenerationManifest.tablePath(of: shard.name, in: directory))
                 found.losses[shard.name] = try TableSalvage.run(from: source, to: table.path, as: owner, slot: .exactly(Slot(shard.slot)))
                     .losses
             }
-            return try logged(shard, table, .onRealFileSystem())
+            return try loggedShard(shard, table, .onRealFileSystem())
         }
     }
 
-    private func logged(_ shard: FollowManifest.Shard, _ table: BackupTable, _ environment: StorageEnvironment) throws(StorageError)
-        -> LoggedShard
+    private func loggedShard(_ shard: GenerationManifest.Shard, _ table: BackupTable, _ environment: StorageEnvironment)
+        throws(StorageError)
+        -> TableWithLog
     {
         let log = manifest.log(of: shard, in: directory, environment)
-        return try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since, followedUntil: manifest.until)
+        return try TableWithLog(name: shard.name, table: table, log: log, takenBy: manifest.since, followedUntil: manifest.until)
     }
 }

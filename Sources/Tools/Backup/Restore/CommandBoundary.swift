@@ -18,20 +18,20 @@ package struct BoundaryDoubt {
 /// the command end just before that part. The others end by the command's time.
 struct CommandBoundary {
     /// The parts of a non-transactional flush reach all shards within this time.
-    private static let flushMilliseconds: UInt64 = 10_000
+    private static let flushSpreadMilliseconds: UInt64 = 10_000
     /// A single node stamps adjacent commands of a pipeline within this time of each other.
-    private static let pipelineMilliseconds: UInt64 = 100
+    private static let pipelineSpreadMilliseconds: UInt64 = 100
 
     private let name: CommandName
     /// Whether all stamps come from one clock. Logs don't record which node stamped an entry, so this is true only for a single node.
     private let hasOneClock: Bool
-    private let named: LoggedShard
+    private let namedShard: TableWithLog
     private let entry: Entry
     private let time: UInt64
     /// The named entry's command, if it has one.
     private let command: SessionCommand?
     /// For each shard that has a part of the command, the slot before that part.
-    private(set) var anchors: [String: Slot] = [:]
+    private(set) var slotsBeforeCommand: [String: Slot] = [:]
     private(set) var ends: [Slot] = []
     private var doubts: [BoundaryDoubt] = []
 
@@ -40,36 +40,37 @@ struct CommandBoundary {
 
     /// Whether the shard's end must not move later, because that would restore the command. Other shards may pass their part of a
     /// transaction: without its part in the named shard, it still can't commit.
-    func isFinal(in shard: String) -> Bool { shard == named.name || isFlush && anchors[shard] != nil }
+    func hasFixedEnd(in shard: String) -> Bool { shard == namedShard.name || isFlush && slotsBeforeCommand[shard] != nil }
 
     /// The entry's commands, up to and including the named one.
     private var commands: [LoggedCommand] { (command?.mutation.loggedCommands ?? []).filter { $0.position ?? 0 <= name.position ?? .max } }
     private var isFlush: Bool { command?.mutation.isOrPreparesFlush == true }
     private var isInPipeline: Bool { if case .shared? = command?.mutation { true } else { false } }
 
-    init(before name: CommandName, in shards: [LoggedShard], hasOneClock: Bool) throws {
-        guard let named = shards.first(where: { name.isOf($0.name, shardCount: shards.count) }) else {
+    init(before name: CommandName, in shards: [TableWithLog], hasOneClock: Bool) throws {
+        guard let namedShard = shards.first(where: { name.isInShard($0.name, shardCount: shards.count) }) else {
             throw ExitFailure.usage(
                 "--before takes SHARD:SLOT, with a shard such as \(shards.first?.name ?? "shard1"), as the node's log says it")
         }
-        guard name.slot > named.start, let entry = try named.log.entry(at: name.slot) else {
-            throw ExitFailure.configuration("\(named.name) reaches only the slots behind \(named.start), up to \(named.log.lastSlot)")
+        guard name.slot > namedShard.start, let entry = try namedShard.log.entry(at: name.slot) else {
+            throw ExitFailure.configuration(
+                "\(namedShard.name) reaches only the slots behind \(namedShard.start), up to \(namedShard.log.lastSlot)")
         }
         self.name = name
         self.hasOneClock = hasOneClock
-        self.named = named
+        self.namedShard = namedShard
         self.entry = entry
         command = entry.command
-        time = named.times.estimatedUnixMilliseconds(of: SlottedEntry(slot: name.slot, entry: entry))
+        time = namedShard.times.estimatedUnixMilliseconds(of: SlottedEntry(slot: name.slot, entry: entry))
         guard name.position == nil || commands.last?.position == name.position else {
             throw ExitFailure.configuration(
-                "\(named.name):\(name.slot) has no command at that position: name one as decree history prints it")
+                "\(namedShard.name):\(name.slot) has no command at that position: name one as decree history prints it")
         }
         for shard in shards { ends.append(try findEnd(of: shard)) }
         guard transaction != nil, name.position ?? 0 > 0 else { return }
-        let whole = CommandName(shard: named.name, name.slot)
+        let whole = CommandName(shard: namedShard.name, name.slot)
         recordDoubt(
-            in: named.name,
+            in: namedShard.name,
             "a node has joined it with earlier commands into one transaction across shards, and --before \(whole) leaves out all")
     }
 
@@ -77,17 +78,17 @@ struct CommandBoundary {
         doubts.append(BoundaryDoubt(shard: shard, keys: keys, text: "--before \(name) can't be exact: \(text)"))
     }
 
-    private mutating func findEnd(of shard: LoggedShard) throws -> Slot {
-        guard let part = try part(in: shard) else { return try endByTime(of: shard) }
-        guard part > shard.start else { throw shard.tooEarly }
-        anchors[shard.name] = part.previous
+    private mutating func findEnd(of shard: TableWithLog) throws -> Slot {
+        guard let part = try part(in: shard) else { return try endByTimestamp(of: shard) }
+        guard part > shard.start else { throw shard.pointTooEarlyFailure }
+        slotsBeforeCommand[shard.name] = part.previous
         return part.previous
     }
 
     /// The slot of the shard's part of the command. For a non-transactional flush, that is the flush nearest in time. If the part was
     /// retried, its first entry counts.
-    private func part(in shard: LoggedShard) throws(StorageError) -> Slot? {
-        let own = shard.name == named.name ? name.slot : nil
+    private func part(in shard: TableWithLog) throws(StorageError) -> Slot? {
+        let own = shard.name == namedShard.name ? name.slot : nil
         guard let command, isFlush || own == nil && command.mutation.prepareRequest?.participants.contains(shard.name) == true else {
             return own
         }
@@ -99,7 +100,7 @@ struct CommandBoundary {
                 let distance = max(otherTime, time) - min(otherTime, time)
                 let isPart: Bool =
                     transaction.map { other.mutation.prepareRequest?.id == $0 }
-                    ?? (distance <= Self.flushMilliseconds && other.mutation == command.mutation)
+                    ?? (distance <= Self.flushSpreadMilliseconds && other.mutation == command.mutation)
                 if isPart { found.append((row.slot, distance, other.id)) }
             }
         }
@@ -109,7 +110,7 @@ struct CommandBoundary {
 
     /// Finds the end of a shard that has no part of the command by comparing stamps, since no log orders commands across shards. Records a
     /// doubt where stamps are unreliable: if they come from two clocks, or the commands may belong to one pipeline.
-    private mutating func endByTime(of shard: LoggedShard) throws -> Slot {
+    private mutating func endByTimestamp(of shard: TableWithLog) throws -> Slot {
         var end = try shard.end(at: time)
         guard !isFlush, let kind = (name.position == nil ? commands.first : commands.last)?.commandNames.first else {
             return end
@@ -120,15 +121,15 @@ struct CommandBoundary {
                 let distance = max(otherTime, time) - min(otherTime, time)
                 // Skip a transaction that has a part in the named shard, whose log already orders it.
                 guard distance <= EntryWriteTimes.clockSkewMillisecondsMax, let other = row.entry.command,
-                    other.mutation.prepareRequest?.participants.contains(named.name) != true
+                    other.mutation.prepareRequest?.participants.contains(namedShard.name) != true
                 else { continue }
                 let doubtful: [LoggedCommand] = other.mutation.loggedCommands.filter {
                     guard !$0.writes.isEmpty else { return false }
                     guard hasOneClock else { return true }
-                    guard $0.commandNames.first == kind else { return distance <= Self.pipelineMilliseconds }
+                    guard $0.commandNames.first == kind else { return distance <= Self.pipelineSpreadMilliseconds }
                     if otherTime == time { end = min(end, row.slot.previous) }
                     // If an entry's first command is named, later commands of its kind count as part of the mistake, and are left out.
-                    return (name.position ?? 0 > 0 || otherTime < time) && (isInPipeline || distance <= Self.pipelineMilliseconds)
+                    return (name.position ?? 0 > 0 || otherTime < time) && (isInPipeline || distance <= Self.pipelineSpreadMilliseconds)
                 }
                 guard let first = doubtful.first else { continue }
                 let otherName = CommandName(shard: shard.name, row.slot, position: first.position)
@@ -142,7 +143,7 @@ struct CommandBoundary {
     }
 
     /// The commands that precede the named one in its entry, repackaged as an entry of their own.
-    var earlierCommands: (shard: LoggedShard, command: SessionCommand, stamp: Stamp)? {
+    var earlierCommands: (shard: TableWithLog, command: SessionCommand, stamp: Stamp)? {
         guard let command, let position = name.position, commands.count > 1 else { return nil }
         let mutation: Mutation
         switch command.mutation {
@@ -156,17 +157,17 @@ struct CommandBoundary {
             isOrdered: command.isOrdered, mutation: mutation, time: command.time, answerBytesMax: command.answerBytesMax,
             workMax: command.workMax,
             rules: command.rules)
-        return (named, shorter, entry.stamp)
+        return (namedShard, shorter, entry.stamp)
     }
 
     /// Returns all doubts. Call this while the tables are at the cut, before their unfinished writes are settled. `isLeftOut` says whether
     /// the restore aborts a transaction that had committed.
-    func doubts(at cut: BackupCut, of shards: [LoggedShard], isLeftOut: (TransactionID) throws -> Bool) throws -> [BoundaryDoubt] {
+    func doubts(at cut: BackupCut, of shards: [TableWithLog], isLeftOut: (TransactionID) throws -> Bool) throws -> [BoundaryDoubt] {
         var result = self
         // A flush raises no doubt: it conflicts with every command in flight, but none of those had been answered when the flush arrived.
         for shard in shards where !isFlush {
-            guard let anchor = anchors[shard.name], let part = try shard.log.entry(at: anchor.next)?.command else { continue }
-            let keys = (shard.name == named.name ? commands : part.mutation.loggedCommands).flatMap(\.writtenKeys)
+            guard let anchor = slotsBeforeCommand[shard.name], let part = try shard.log.entry(at: anchor.next)?.command else { continue }
+            let keys = (shard.name == namedShard.name ? commands : part.mutation.loggedCommands).flatMap(\.writtenKeys)
             let used = ReadWriteSet(keys, isExclusive: false)
             var skipsWrite = false
             try shard.log.forEachEntryBatch(after: Slot(cut.slots[shard.name] ?? 0), through: anchor) { entries in

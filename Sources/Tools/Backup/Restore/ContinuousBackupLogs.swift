@@ -13,7 +13,7 @@ package struct LogStretch {
     package let genesis: String?
     package let log: BackupLog
     /// The last slot that the previous generation also has. Nil if there is no previous generation, or a gap lies between them.
-    package let repeatedUpTo: Slot?
+    package let overlapEndSlot: Slot?
     /// The last applied slot of the table that `copySnapshot` writes. Nil if there is no table to replay the log on.
     package let snapshotSlot: Slot?
     package let copySnapshot: @Sendable (BackupTable) throws -> Void
@@ -21,14 +21,14 @@ package struct LogStretch {
     package let stampBeforeLog: () throws -> Stamp
 
     package init(
-        shard: String, genesis: String?, log: BackupLog, repeatedUpTo: Slot?, snapshotSlot: Slot?,
+        shard: String, genesis: String?, log: BackupLog, overlapEndSlot: Slot?, snapshotSlot: Slot?,
         copySnapshot: @escaping @Sendable (BackupTable) throws -> Void,
         stampBeforeLog: @escaping () throws -> Stamp
     ) {
         self.shard = shard
         self.genesis = genesis
         self.log = log
-        self.repeatedUpTo = repeatedUpTo
+        self.overlapEndSlot = overlapEndSlot
         self.snapshotSlot = snapshotSlot
         self.copySnapshot = copySnapshot
         self.stampBeforeLog = stampBeforeLog
@@ -61,22 +61,22 @@ package struct ContinuousBackupLogs {
     /// Warnings for the user about files that end early.
     package private(set) var warnings: [String] = []
     /// Prevents deletion of the generations. The caller must keep the lock alive while it reads the logs.
-    package let hold: GenerationReadLock?
+    package let readLock: GenerationReadLock?
     /// The start time of the oldest generation, if that one was skipped.
-    private let oldest: UInt64?
+    private let oldestSkippedStartTime: UInt64?
 
     /// Skips the generations that end before `time`, and those after the directory `last`.
     package init(in path: String, since time: UInt64 = 0, through last: String? = nil) throws {
-        var all = try FollowManifest.all(inCopy: path)
+        var all = try GenerationManifest.all(inCopy: path)
         if let index = all.firstIndex(where: { $0.directory == last }) { all.removeLast(all.count - index - 1) }
         // Allow for clock skew: a snapshot may contain entries that a leader with a fast clock stamped later than `since`.
         let first = all.lastIndex { $0.manifest.since + EntryWriteTimes.clockSkewMillisecondsMax <= time } ?? 0
-        oldest = all.prefix(first).first?.manifest.since
-        hold = all.dropFirst(first).first.map { GenerationReadLock($0.directory) }
-        var former: FollowManifest?
+        oldestSkippedStartTime = all.prefix(first).first?.manifest.since
+        readLock = all.dropFirst(first).first.map { GenerationReadLock($0.directory) }
+        var former: GenerationManifest?
         for (directory, listed) in all.dropFirst(first) {
-            let copy = try GenerationCopy(listed, in: directory, environment: .onRealFileSystem())
-            if let shortfall = copy.shortfall { warnings.append("CHANGES ARE MISSING in \(directory): \(shortfall)") }
+            let copy = try GenerationContents(listed, in: directory, environment: .onRealFileSystem())
+            if let incompleteReason = copy.incompleteReason { warnings.append("CHANGES ARE MISSING in \(directory): \(incompleteReason)") }
             if let manifest = copy.manifest {
                 try add(BackupGeneration(manifest, in: directory), after: exchange(&former, with: manifest))
             }
@@ -88,7 +88,7 @@ package struct ContinuousBackupLogs {
     /// Returns a time from which to read the logs so that they include the command, and its parts in other shards. Nil if no generation has
     /// that slot.
     package static func time(before name: CommandName, in path: String) throws -> UInt64? {
-        let found: [(directory: String, entry: Entry, since: UInt64)] = try FollowManifest.all(inCopy: path).compactMap {
+        let found: [(directory: String, entry: Entry, since: UInt64)] = try GenerationManifest.all(inCopy: path).compactMap {
             directory, manifest in
             let log = manifest.shard(with: name).map { manifest.log(of: $0, in: directory, .onRealFileSystem()) }
             return try log?.entry(at: name.slot).map { (directory, $0, manifest.since) }
@@ -103,22 +103,22 @@ package struct ContinuousBackupLogs {
         return min(earliest, last.since + EntryWriteTimes.clockSkewMillisecondsMax)
     }
 
-    private mutating func add(_ generation: BackupGeneration, after former: FollowManifest?) throws {
+    private mutating func add(_ generation: BackupGeneration, after former: GenerationManifest?) throws {
         let manifest = generation.manifest
         let stretches = manifest.shards.map { shard in
             let same = former?.shards.first { $0.name == shard.name && $0.genesis == shard.genesis && $0.end >= shard.slot }
             let snapshot = BackupTable(
-                path: FollowManifest.tablePath(of: shard.name, in: generation.directory), environment: .onRealFileSystem())
+                path: GenerationManifest.tablePath(of: shard.name, in: generation.directory), environment: .onRealFileSystem())
             return LogStretch(
                 shard: shard.name, genesis: shard.genesis, log: manifest.log(of: shard, in: generation.directory, .onRealFileSystem()),
-                repeatedUpTo: former?.isAbandoned == true ? nil : same.map { Slot($0.end) }, snapshotSlot: Slot(shard.slot),
+                overlapEndSlot: former?.isAbandoned == true ? nil : same.map { Slot($0.end) }, snapshotSlot: Slot(shard.slot),
                 copySnapshot: { table in
                     if shard.slot > 0 { try generation.checkSnapshot(of: shard) }
                     try generation.copySnapshot(of: shard, to: table, .onRealFileSystem())
                 },
                 stampBeforeLog: { shard.slot > 0 ? try snapshot.appliedPosition().stamp : .zero })
         }
-        let isContinuation = former != nil && stretches.allSatisfy { $0.repeatedUpTo != nil || $0.log.slotBeforeFirstEntry == .none }
+        let isContinuation = former != nil && stretches.allSatisfy { $0.overlapEndSlot != nil || $0.log.slotBeforeFirstEntry == .none }
         generations.append(
             Generation(
                 cluster: try generation.cluster(), stretches: stretches, times: manifest.since...manifest.until,
@@ -126,14 +126,16 @@ package struct ContinuousBackupLogs {
     }
 
     /// A message that says how far back the logs reach, and how to reach further.
-    package var reach: String {
+    package var coverageMessage: String {
         var spans: [ClosedRange<UInt64>] = []
         for generation in generations {
             let first = (generation.isContinuation ? spans.popLast() : nil) ?? generation.times
             spans.append(first.lowerBound...max(first.upperBound, generation.times.upperBound))
         }
         let text = spans.map { "from \(TimeText.of($0.lowerBound)) to \(TimeText.of($0.upperBound))" }.joined(separator: ", and ")
-        guard let oldest else { return "the backup's log reaches \(text); decree backup --follow keeps more with a longer --keep" }
-        return "the backup's log was read \(text); an earlier --since reaches back to \(TimeText.of(oldest))"
+        guard let oldestSkippedStartTime else {
+            return "the backup's log reaches \(text); decree backup --follow keeps more with a longer --keep"
+        }
+        return "the backup's log was read \(text); an earlier --since reaches back to \(TimeText.of(oldestSkippedStartTime))"
     }
 }

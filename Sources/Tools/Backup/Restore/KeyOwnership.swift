@@ -9,7 +9,7 @@ package struct KeyOwnership {
     /// The key ranges of each table, by shard name.
     package private(set) var ranges: [String: [KeyBounds]]
     /// The shards whose tables still claim keys that a later owner has already received.
-    package private(set) var lagging: Set<String> = []
+    package private(set) var laggingShards: Set<String> = []
     private let transfers: [String: KeyTransfers]
 
     /// Derives the ranges from each table's transfers. Keys in mid-handover count for the source shard, which has their latest state.
@@ -20,7 +20,7 @@ package struct KeyOwnership {
         for (name, own) in transfers {
             let between: [KeyTransfer] = own.all.filter { transfer in
                 guard transfer.stage == .handingOver, let receiver = transfer.receiver else { return false }
-                return byNumber[receiver]?[Self.arrival(of: transfer, from: name)]?.hasArrived != true
+                return byNumber[receiver]?[Self.receiverLink(of: transfer, from: name)]?.hasArrived != true
             }
             ranges[name] = own.servedRanges + between.map(\.keys)
         }
@@ -37,7 +37,7 @@ package struct KeyOwnership {
             for shard in stretch.holders.reversed().compactMap({ cluster.history[$0] }) {
                 guard let own = transfers[shard.name], let held = ranges[shard.name] else { continue }
                 let holds = held.contains { $0.contains(keys.lower) }
-                if holds, isReceived { lagging.insert(shard.name) }
+                if holds, isReceived { laggingShards.insert(shard.name) }
                 if isHeld { ranges[shard.name] = held.flatMap { $0.subtracting(keys) } }
                 // A table that does not know its range yet claims all keys.
                 if own.incoming != nil {
@@ -49,7 +49,7 @@ package struct KeyOwnership {
     }
 
     /// The link that identifies `transfer` in the receiving shard's table.
-    private static func arrival(of transfer: KeyTransfer, from shard: String) -> KeyTransfer.Link {
+    private static func receiverLink(of transfer: KeyTransfer, from shard: String) -> KeyTransfer.Link {
         if case .split = transfer.link { .first } else { .mergeFrom(ShardID(name: shard).rawValue) }
     }
 
@@ -82,7 +82,7 @@ package struct KeyOwnership {
     }
 
     /// Whether the tables match the shards of `cluster`, with all splits and merges finished.
-    func fit(_ cluster: ClusterDescription) -> Bool {
+    func matchesShards(_ cluster: ClusterDescription) -> Bool {
         func outline(_ transfers: KeyTransfers) -> [KeyTransfer] {
             transfers.all.filter { $0.stage != .calledOff }.map {
                 KeyTransfer($0.link, keys: $0.keys, attempt: min($0.attempt, 1), stage: $0.hasArrived ? .finished : $0.stage)

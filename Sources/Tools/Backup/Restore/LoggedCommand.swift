@@ -29,7 +29,7 @@ package struct CommandName: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { (shard.map { "\($0):" } ?? "") + "\(slot)" + (position.map { ".\($0)" } ?? "") }
 
-    package func isOf(_ name: String, shardCount: Int) -> Bool { shard == name || shard == nil && shardCount == 1 }
+    package func isInShard(_ name: String, shardCount: Int) -> Bool { shard == name || shard == nil && shardCount == 1 }
 }
 
 /// One client request, or one shard's part of it: a write, a transaction or a script.
@@ -38,7 +38,7 @@ package struct LoggedCommand {
     package let position: Int?
     package let writes: [AnyWrite]
     /// Whether the writes are the result of a script, or of a command that read several shards.
-    package var isResult = false
+    package var hasOnlyEffects = false
 
     package var writtenKeys: [Key] { writes.flatMap(\.operation.writtenKeys) }
     package var commandNames: [String] { writes.flatMap(\.operation.commandNames) }
@@ -66,7 +66,7 @@ extension Mutation {
             let writes = indexes.compactMap { transaction.commands[$0].write }
             return LoggedCommand(
                 position: position, writes: writes,
-                isResult: transaction.reply != nil && !writes.allSatisfy { $0.operation is any PopOperation })
+                hasOnlyEffects: transaction.reply != nil && !writes.allSatisfy { $0.operation is any PopOperation })
         }
     }
 }

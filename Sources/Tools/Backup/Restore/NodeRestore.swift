@@ -15,9 +15,9 @@ package struct NodeRestore {
     private let node: NodeDescription
     private let directory: String
     /// The source's cluster file, if the node is to run with it.
-    private var savedText: String?
+    private var clusterFileText: String?
     /// False if the map is used in place of the cluster file. The map lacks `tls` and the users, so no node may run with it.
-    private var knowsAccess = true
+    private var knowsTLSAndUsers = true
 
     /// `configurationPath` defaults to the source's cluster file. `nodeName` defaults to the cluster's only node, or else the source's
     /// node.
@@ -29,8 +29,8 @@ package struct NodeRestore {
             throw .usage("\(path) has several nodes: name one with --node")
         }
         try self.init(source, file.cluster, of: path, nodeName: nodeName, directory: directory)
-        knowsAccess = map == nil
-        savedText = configurationPath == nil && knowsAccess ? file.text : nil
+        knowsTLSAndUsers = map == nil
+        clusterFileText = configurationPath == nil && knowsTLSAndUsers ? file.text : nil
     }
 
     private init(_ source: RestoreSource, _ cluster: ClusterDescription, of path: String, nodeName: String, directory: String)
@@ -40,36 +40,38 @@ package struct NodeRestore {
         self.cluster = cluster
         self.directory = directory
         node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
-        try RestorePlan.checkIsFree(directory)
+        try RestorePlan.requireEmptyDirectory(directory)
     }
 
     /// Restores the node's files in `old` into `new`, and returns the report's lines. It implements `NodeRecovery.Restore`.
     package static func recover(from old: String, _ file: ParsedFile, node: String, into new: String) throws(ExitFailure) -> [String] {
         var lines: [String] = []
         _ = try NodeRestore(try RestoreSource([old], point: .end), file.cluster, of: "the map", nodeName: node, directory: new)
-            .fill(reportingSource: { lines.append($0) }, reportingNode: { _ in })
+            .populateDirectory(reportingSource: { lines.append($0) }, reportingNode: { _ in })
         return lines
     }
 
     package var hasOtherNodes: Bool { cluster.nodes.count > 1 }
 
     package func run() throws(ExitFailure) {
-        let loss = try fill(reportingSource: printNow, reportingNode: printNow)
+        let dataLossFailure = try populateDirectory(reportingSource: printNow, reportingNode: printNow)
         let afterSalvage = hasOtherNodes ? "docs/damage.md says how it goes on" : "start the node with this directory as its --data"
         let next = source.salvages ? afterSalvage : "restore the same backup for every other node, then start them all"
         printNow("\(directory) is restored for node \(node.name): \(next)")
-        if let loss { throw loss }
+        if let dataLossFailure { throw dataLossFailure }
     }
 
-    /// Fills the directory, and returns `PastTables.loss`. A marker keeps nodes from starting there until this succeeds. Otherwise a node
+    /// Fills the directory, and returns `PastTables.dataLossFailure`. A marker keeps nodes from starting there until this succeeds. Otherwise a node
     /// would start empty after a refused, failed or interrupted restore.
-    private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) -> ExitFailure? {
+    private func populateDirectory(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure)
+        -> ExitFailure?
+    {
         let plain = try source.backup(of: cluster)
         let scratch = "\(directory)/\(UnfinishedRestoreMarker.scratchFolderName)"
         // Run the checks that need not read whole files before creating anything.
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
-        var loss = plain.flatMap(source.loss(ofBackup:))
-        try failing {
+        var dataLossFailure = plain.flatMap(source.dataLossFailure(ofBackup:))
+        try mapToExitFailure {
             // The lock creates the directory, and keeps nodes out of it meanwhile.
             let lock = try NodeDirectoryLock(directory: directory)
             defer { lock.release() }
@@ -78,18 +80,18 @@ package struct NodeRestore {
                 defer { try? FileManager.default.removeItem(atPath: scratch) }
                 if plain == nil {
                     try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(scratch)
-                    loss = try source.write(to: scratch, for: cluster, report: reportingSource)
+                    dataLossFailure = try source.write(to: scratch, for: cluster, report: reportingSource)
                 }
                 try restore(plain ?? scratch, report)
                 try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
-                try MapIdentityCopy.awaitsNew.write(directory)
+                try MapIdentityCopy.needsNewIdentity.write(directory)
                 try restoreUsers(try SavedUsers(backup: plain ?? scratch), report)
             }
-            if let savedText { try writeClusterFile(savedText) }
+            if let clusterFileText { try writeClusterFile(clusterFileText) }
             StreamRestore.deleteFiles(in: directory)
             try mark.remove()
         }
-        return loss
+        return dataLossFailure
     }
 
     private func restore(_ backup: String, _ report: (String) -> Void) throws {
@@ -113,7 +115,7 @@ package struct NodeRestore {
             }
             report("\(item.shard.name): as of slot \(origin.slot)")
         }
-        try HeldReplicas(in: directory).add(plan.items.map(\.shard.name))
+        try ReplicaMembershipMarkers(in: directory).add(plan.items.map(\.shard.name))
     }
 
     /// Writes the node's copy of the users. The node starts with that copy, and writes it into the new cluster's map.
@@ -125,7 +127,7 @@ package struct NodeRestore {
             report(
                 "the backup does not know the users of ACL SETUSER: if there were any, put them into the cluster file before a node starts")
         }
-        guard knowsAccess, cluster.users == nil, users?.names.contains("default") != true else { return }
+        guard knowsTLSAndUsers, cluster.users == nil, users?.names.contains("default") != true else { return }
         report("the node will be OPEN: the default user has no password. Beyond loopback it starts only once its cluster file has users")
     }
 

@@ -19,7 +19,7 @@ package struct PastTables {
     var salvagedUsers: SavedUsers?
     /// The failure that the command exits with after writing its result. Nil if the requested keys lack no writes, or the user accepted
     /// that.
-    var loss: ExitFailure?
+    var dataLossFailure: ExitFailure?
 }
 
 /// Reads the keys of `PastTables`, with one table open at a time.
@@ -27,10 +27,10 @@ package struct PastKeys: SavedKeys {
     package let clusterName: String
     private let tables: [(path: String, ranges: [KeyBounds])]
     /// The keys of the shards that lack no acknowledged write.
-    private let complete: [KeyBounds]
+    private let completeRanges: [KeyBounds]
     private let scratch: String
 
-    /// Calls `body` with the keys as of `point`, and returns `PastTables.loss`. `paths` are the arguments of `--from`. Scratch files stay
+    /// Calls `body` with the keys as of `point`, and returns `PastTables.dataLossFailure`. `paths` are the arguments of `--from`. Scratch files stay
     /// in `parent`, or else in a temporary directory, until `body` returns.
     package static func with(
         _ paths: [String], at point: RestorePoint, requiring requiredKeys: KeyFilter?, in parent: String? = nil,
@@ -38,29 +38,29 @@ package struct PastKeys: SavedKeys {
     )
         throws(ExitFailure) -> ExitFailure?
     {
-        var loss: ExitFailure?
-        try failing {
+        var dataLossFailure: ExitFailure?
+        try mapToExitFailure {
             try ScratchDirectory.withBackup(at: paths[0]) { first in
                 let source = try RestoreSource([first] + paths.dropFirst(), point: point, requiring: requiredKeys)
                 try ScratchDirectory.with(in: parent) { scratch in
                     let past = try source.tables(in: scratch, report: printNow)
-                    loss = past.loss
+                    dataLossFailure = past.dataLossFailure
                     try body(try PastKeys(past, scratch: scratch))
                 }
             }
         }
-        return loss
+        return dataLossFailure
     }
 
     private init(_ past: PastTables, scratch: String) throws {
         let holders = try past.keys ?? KeyOwnership(past.paths.mapValues { try StoredTable(path: $0).keyTransfers })
         clusterName = past.clusterName
         tables = past.paths.sorted { $0.key < $1.key }.map { ($1, holders.ranges[$0] ?? []) }
-        complete = past.paths.keys.filter { !past.incomplete.contains($0) }.flatMap { holders.ranges[$0] ?? [] }
+        completeRanges = past.paths.keys.filter { !past.incomplete.contains($0) }.flatMap { holders.ranges[$0] ?? [] }
         self.scratch = scratch
     }
 
-    package func covers(_ key: Key) -> Bool { complete.contains { $0.contains(key) } }
+    package func covers(_ key: Key) -> Bool { completeRanges.contains { $0.contains(key) } }
 
     package func forEachKey(in filter: KeyFilter, _ body: (Key, any ReadableRows) throws -> Void) throws {
         try forEachKey(in: filter, libraries: { _ in }, body)
@@ -73,7 +73,7 @@ package struct PastKeys: SavedKeys {
             libraries(rows.functionLibraries)
             // A backup taken during `restore --keys` may hold that tool's half-built value, which is not a user's key.
             try rows.forEachKey(
-                where: { key in ranges.contains { $0.contains(key) } && filter.matches(key) && !ToolKeys.isDraft(key) }, body)
+                where: { key in ranges.contains { $0.contains(key) } && filter.matches(key) && !TemporaryKeyNames.isDraft(key) }, body)
         }
     }
 }

@@ -22,7 +22,7 @@ enum Resharding {
         let holders = try keys ?? KeyOwnership(tables.mapValues { try $0.keyTransfers() })
         let stamps = try tables.mapValues { try $0.appliedPosition().stamp }.filter { holders.ranges[$0.key] != nil }
         let stamp = stamps.values.max() ?? .zero
-        let feeds = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
+        let feeds = try cluster.shards.map { try ShardTableBuilder("\(directory)/\($0.name).sqlite", stamp: stamp) }
         var times: [String: UInt64] = [:]
         var libraries: [FunctionLibrary]?
         var progress = ThrottledProgressLine()
@@ -57,7 +57,7 @@ enum Resharding {
     private static func requireClocksAgree(_ times: [String: UInt64]) throws(ExitFailure) {
         guard let latest = times.max(by: { $0.value < $1.value }), let earliest = times.min(by: { $0.value < $1.value }) else { return }
         let lead = latest.value - min(latest.value, max(earliest.value, UInt64(Date().timeIntervalSince1970 * 1000)))
-        guard lead > ClockReset.toleratedMilliseconds else { return }
+        guard lead > ClockReset.toleratedLeadMilliseconds else { return }
         throw .configuration(
             "the time of \(latest.key) is \(lead / 1000) s ahead of this machine's clock and of \(earliest.key), whose keys would expire early: "
                 + "restore into the backup's own shards, send DECREE RESETCLOCK, and change the shards afterwards")
@@ -65,7 +65,7 @@ enum Resharding {
 }
 
 /// Fills one new shard with the same entries that a split would use. They go to a temporary log, so only one table is open at a time.
-private final class ShardFeed {
+private final class ShardTableBuilder {
     private let table: BackupTable
     private let log: BackupLog
     private let stamp: Stamp
@@ -80,19 +80,19 @@ private final class ShardFeed {
         table = BackupTable(path: path, environment: .onRealFileSystem())
         log = BackupLog(path: path + ".rows", after: .none, environment: .onRealFileSystem())
         self.stamp = stamp
-        try send([.openSession(timeToLive: 1), .transfer(.prepare(attempt: Self.attempt, .all))])
+        try appendToLog([.openSession(timeToLive: 1), .transfer(.prepare(attempt: Self.attempt, .all))])
     }
 
     func add(_ row: TransferredRow) throws(StorageError) {
         if case .elements = row {} else { keyCount += 1 }
         rows.append(row)
         byteCount += row.byteCount
-        if byteCount >= Self.entryBytesMax { try send([takeRows()]) }
+        if byteCount >= Self.entryBytesMax { try appendToLog([takeRows()]) }
     }
 
     func finish(_ owner: ReplicaOwner, libraries: [FunctionLibrary], time: UInt64, _ transfers: KeyTransfers) throws {
         let loads: [Mutation] = libraries.map { .transfer(.libraries(attempt: Self.attempt, .load([$0], .replace))) }
-        try send([takeRows()] + loads + [.transfer(.open(attempt: Self.attempt, time: time, slotsBefore: 0))])
+        try appendToLog([takeRows()] + loads + [.transfer(.open(attempt: Self.attempt, time: time, sourceSlotCount: 0))])
         try table.makeEmpty(for: owner)
         try table.rollForward(log, through: log.lastSlot)
         let applied = try table.appliedPosition().slot
@@ -110,7 +110,7 @@ private final class ShardFeed {
         return .transfer(.put(attempt: Self.attempt, exchange(&rows, with: [])))
     }
 
-    private func send(_ mutations: [Mutation]) throws(StorageError) {
+    private func appendToLog(_ mutations: [Mutation]) throws(StorageError) {
         try log.append(
             mutations.enumerated().map { index, mutation in
                 let slot = log.lastSlot.advanced(by: index + 1)

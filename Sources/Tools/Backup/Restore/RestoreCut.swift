@@ -6,20 +6,20 @@ import DecreeStorage
 
 /// Which shards a restore uses, and how far it applies their logs (docs/internals/backups.md, "Going back"). It changes no file.
 struct RestoreCut {
-    let shards: [LoggedShard]
+    let shards: [TableWithLog]
     /// The last slot of each shard's log that the point allows. The cut may lie before it.
     let ends: [String: Slot]
     let rollForward: RollForward
     /// Nil unless the point is a command.
     let boundary: CommandBoundary?
-    private let logs: [String: MoveLog]
+    private let logs: [String: KeyMoveLog]
     private let cluster: ClusterDescription
 
     /// Finds the cut. With `logsMayLag`, an old copy of a merged shard is used only if keys are missing without it, since its short log
     /// would force an earlier cut on the other shards.
-    init(_ all: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool) throws {
-        var logs: [String: MoveLog] = [:]
-        for shard in all { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.keyTransfers()) }
+    init(_ all: [TableWithLog], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool) throws {
+        var logs: [String: KeyMoveLog] = [:]
+        for shard in all { logs[shard.name] = try KeyMoveLog(shard.log, before: try shard.table.keyTransfers()) }
         var spare: [ShardDescription] = (cluster.removedShards + cluster.shards).filter { shard in
             if case .before(let name) = point, name.shard == shard.name { return false }
             guard logsMayLag, shard.target != nil, let log = logs[shard.name] else { return false }
@@ -30,7 +30,7 @@ struct RestoreCut {
         }
         var found = try cut()
         // Each added shard may move the cut back to before another shard's keys arrived, so repeat.
-        while let needed = found.lastNeeded(of: spare) {
+        while let needed = found.lastNeededShard(of: spare) {
             invariant(spare.contains { $0.id == needed }, "each further cut uses one more shard")
             spare.removeAll { $0.id == needed }
             found = try cut()
@@ -39,7 +39,9 @@ struct RestoreCut {
     }
 
     /// Uses the shards that `logs` names.
-    private init(_ all: [LoggedShard], _ logs: [String: MoveLog], _ cluster: ClusterDescription, _ point: RestorePoint, _ logsMayLag: Bool)
+    private init(
+        _ all: [TableWithLog], _ logs: [String: KeyMoveLog], _ cluster: ClusterDescription, _ point: RestorePoint, _ logsMayLag: Bool
+    )
         throws
     {
         shards = all.filter { logs[$0.name] != nil }
@@ -50,7 +52,7 @@ struct RestoreCut {
         boundary =
             if case .before(let name) = point { try CommandBoundary(before: name, in: shards, hasOneClock: cluster.nodes.count == 1) } else
             { nil }
-        let moves = MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag)
+        let moves = KeyMoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag)
         var limited: [RollForward.Shard] = zip(shards, boundary?.ends ?? limits).map {
             RollForward.Shard(name: $0.name, table: $0.table, log: $0.log, start: $0.start, end: $1)
         }
@@ -64,14 +66,14 @@ struct RestoreCut {
     }
 
     /// The shards that the restore has no table of, and whose keys may have had newer values than the other tables hold.
-    var absent: [String] {
+    var absentShards: [String] {
         (cluster.shards + cluster.removedShards).filter { shard in
             logs[shard.name] == nil && (shard.source != nil || shard.target != nil) && !laterShardsHaveKeys(of: shard)
         }.map(\.name)
     }
 
     /// The latest `spare` shard whose keys no table in use has. It is added first, since it may also hold the keys of earlier ones.
-    private func lastNeeded(of spare: [ShardDescription]) -> ShardID? {
+    private func lastNeededShard(of spare: [ShardDescription]) -> ShardID? {
         let needed = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
         let earlier = Set<ShardID>(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
         return needed.last { !earlier.contains($0) }

@@ -14,7 +14,7 @@ package struct RestorePlan: Hashable, Sendable {
         package let path: String
         package let slot: Slot
         /// The file's entry in `backup.json`. Nil for a single-file backup, which has no manifest.
-        fileprivate let saved: BackupManifest.Shard?
+        fileprivate let manifestEntry: BackupManifest.Shard?
     }
 
     /// The shards with a replica on this node, in the cluster's order.
@@ -23,7 +23,7 @@ package struct RestorePlan: Hashable, Sendable {
     package let notes: [String]
 
     /// Whether the backup has the same shards as the cluster file. If not, its keys must be resharded.
-    package static func fits(_ path: String, _ cluster: ClusterDescription) throws(ExitFailure) -> Bool {
+    package static func hasSameShards(_ path: String, _ cluster: ClusterDescription) throws(ExitFailure) -> Bool {
         if let file = try singleFile(path) {
             return cluster.shards.map(\.name) == [file.owner.shardName] && !disagreesOnRemovedShards(than: cluster) { _ in path }
         }
@@ -53,7 +53,7 @@ package struct RestorePlan: Hashable, Sendable {
         return (manifest.cluster, Dictionary(manifest.shards.map { ($0.name, "\(path)/\($0.file)") }) { $1 })
     }
 
-    /// `path` is a directory or a single file from `decree backup`, for which `fits` is true. Only `checkFiles` reads whole files.
+    /// `path` is a directory or a single file from `decree backup`, for which `hasSameShards` is true. Only `checkFiles` reads whole files.
     package init(backup path: String, cluster: ClusterDescription, node: NodeID) throws(ExitFailure) {
         let name: String
         var notes: [String] = []
@@ -66,7 +66,7 @@ package struct RestorePlan: Hashable, Sendable {
             notes += manifest.warning.map { [$0] } ?? []
             items = cluster.shards.filter { $0.nodes?.contains(node) ?? true }.flatMap { shard in
                 manifest.shards.filter { $0.name == shard.name }.map {
-                    Item(shard: shard, path: "\(path)/\($0.file)", slot: Slot($0.slot), saved: $0)
+                    Item(shard: shard, path: "\(path)/\($0.file)", slot: Slot($0.slot), manifestEntry: $0)
                 }
             }
         }
@@ -91,19 +91,19 @@ package struct RestorePlan: Hashable, Sendable {
         -> [Item]
     {
         let shard = cluster.shards[0]
-        if let key = try failing({ try file.lowestAndHighestKey() }).first(where: { !shard.keys.contains($0) }) {
+        if let key = try mapToExitFailure({ try file.lowestAndHighestKey() }).first(where: { !shard.keys.contains($0) }) {
             throw .configuration(
                 "the backup has the key \(KeyText.quoted(key)), and shard '\(shard.name)' has the keys '\(shard.keys.text)' in the cluster "
                     + "file: give it the keys that it had")
         }
-        return shard.nodes?.contains(node) ?? true ? [Item(shard: shard, path: path, slot: file.appliedUpTo, saved: nil)] : []
+        return shard.nodes?.contains(node) ?? true ? [Item(shard: shard, path: path, slot: file.appliedUpTo, manifestEntry: nil)] : []
     }
 
     /// Verifies the files, which reads all of them in full.
     package func checkFiles() throws(ExitFailure) {
         for item in items {
-            if let saved = item.saved {
-                try Self.check(item.path, saved)
+            if let manifestEntry = item.manifestEntry {
+                try Self.check(item.path, manifestEntry)
             } else if let damage = SnapshotVerification.findings(inSnapshot: item.path).first(where: { $0.severity == .damaged }) {
                 throw .inputOutput(damage.message)
             }
@@ -111,7 +111,7 @@ package struct RestorePlan: Hashable, Sendable {
     }
 
     /// Checks that a node can be restored into `directory`: it must be empty, except for an unfinished restore.
-    package static func checkIsFree(_ directory: String) throws(ExitFailure) {
+    package static func requireEmptyDirectory(_ directory: String) throws(ExitFailure) {
         guard let other = UnfinishedRestoreMarker.fileBlockingRestore(in: directory) else { return }
         guard case .node? = try? DataPath(directory), FileLookup.mayExist("\(directory)/LOCK") else {
             throw .configuration(
@@ -123,7 +123,8 @@ package struct RestorePlan: Hashable, Sendable {
     }
 
     /// Verifies a file against its manifest entry. Reads the whole file, in chunks.
-    package static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
-        try BackupManifest.requireUnchangedTable(path, bytes: saved.bytes, hash: saved.hash, saved.seal, listedIn: BackupManifest.name)
+    package static func check(_ path: String, _ manifestEntry: BackupManifest.Shard) throws(ExitFailure) {
+        try BackupManifest.requireUnchangedTable(
+            path, bytes: manifestEntry.bytes, hash: manifestEntry.hash, manifestEntry.seal, listedIn: BackupManifest.name)
     }
 }

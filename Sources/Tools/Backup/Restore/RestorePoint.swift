@@ -9,7 +9,7 @@ import DecreeSharding
 package import DecreeStorage
 
 /// A writable copy of a shard's table, and the log that can be replayed on it.
-package struct LoggedShard {
+package struct TableWithLog {
     package let name: String
     package let table: BackupTable
     let log: BackupLog
@@ -40,13 +40,13 @@ package struct LoggedShard {
         time = min(stamp.rawValue, takenBy)
     }
 
-    var tooEarly: ExitFailure {
+    var pointTooEarlyFailure: ExitFailure {
         .configuration("\(name) reaches back only to \(TimeText.of(time)), slot \(start): no older table has a log")
     }
 
     /// The last slot before the first entry that is later than `instant`.
     func end(at instant: UInt64) throws -> Slot {
-        guard time <= instant else { throw tooEarly }
+        guard time <= instant else { throw pointTooEarlyFailure }
         var end = start
         try log.forEachEntryBatch(after: start, through: log.lastSlot) { entries in
             for row in entries where row.slot == end.next && times.estimatedUnixMilliseconds(of: row) <= instant { end = row.slot }
@@ -63,15 +63,15 @@ package enum RestorePoint: Hashable, Sendable {
     case before(CommandName)
 
     /// Whether the shard's log has the named entry right after `end`, or its own part of the named flush.
-    func namesEntry(after end: Slot?, in shard: LoggedShard) throws(StorageError) -> Bool {
+    func namesEntry(after end: Slot?, in shard: TableWithLog) throws(StorageError) -> Bool {
         guard case .before(let name) = self, let end, let entry = try shard.log.entry(at: end.next) else { return false }
         return name.shard == nil || name.shard == shard.name || entry.flush != nil
     }
 
     /// The shards of a continuous backup whose logs may end before the named entry. While the backup can't reach one shard it continues
     /// with the others, so it has all writes only up to `followedUntil`.
-    func shardsEndingEarlier(among shards: [LoggedShard], followedUntil: UInt64, ends: [String: Slot]) throws(StorageError) -> [String] {
-        guard case .before(let name) = self, let named = shards.first(where: { name.isOf($0.name, shardCount: shards.count) }),
+    func shardsEndingEarlier(among shards: [TableWithLog], followedUntil: UInt64, ends: [String: Slot]) throws(StorageError) -> [String] {
+        guard case .before(let name) = self, let named = shards.first(where: { name.isInShard($0.name, shardCount: shards.count) }),
             let entry = try named.log.entry(at: name.slot),
             named.times.estimatedUnixMilliseconds(of: SlottedEntry(slot: name.slot, entry: entry)) > followedUntil
                 + EntryWriteTimes.clockSkewMillisecondsMax
@@ -80,9 +80,9 @@ package enum RestorePoint: Hashable, Sendable {
     }
 
     /// A warning if the named entry holds several commands, since the operator may have meant only one of them.
-    func sharedEntryWarning(in shards: [LoggedShard]) throws(StorageError) -> String? {
+    func sharedEntryWarning(in shards: [TableWithLog]) throws(StorageError) -> String? {
         guard case .before(let name) = self, name.position == nil,
-            let shard = shards.first(where: { name.isOf($0.name, shardCount: shards.count) }),
+            let shard = shards.first(where: { name.isInShard($0.name, shardCount: shards.count) }),
             let all = try shard.log.entry(at: name.slot)?.command?.mutation.loggedCommands, all.count > 1
         else { return nil }
         let quoting = Quoting(KeyText.quoted)

@@ -14,7 +14,7 @@ import Foundation
 package struct RestoreSource {
     private enum Kind {
         case backup(String)
-        case followed(BackupGeneration)
+        case continuousBackup(BackupGeneration)
         case nodes([String])
     }
 
@@ -43,11 +43,11 @@ package struct RestoreSource {
         }
         switch all[0] {
         case _ where paths.count > 1, .node, .replica: kind = .nodes(paths)
-        case .followed(let path):
-            guard let generation = try failing({ try BackupGeneration.find(point, in: path, salvages: salvages) }) else {
+        case .continuousBackup(let path):
+            guard let generation = try mapToExitFailure({ try BackupGeneration.find(point, in: path, salvages: salvages) }) else {
                 throw .configuration("\(path) has no complete restore point: wait for the follower, or copy its directory again")
             }
-            kind = .followed(generation)
+            kind = .continuousBackup(generation)
         case .tableWithoutLog(let path) where !salvages:
             throw .configuration(
                 "\(path) lacks the writes of its log: name the directory of its node or backup. decree restore --salvage does without them")
@@ -62,7 +62,7 @@ package struct RestoreSource {
     }
 
     /// The directory of the generation to restore. Nil unless the source is a continuous backup.
-    package var generationDirectory: String? { if case .followed(let generation) = kind { generation.directory } else { nil } }
+    package var generationDirectory: String? { if case .continuousBackup(let generation) = kind { generation.directory } else { nil } }
 
     /// Restores the tables to the restore point, without resharding. `directory` must exist, and receives copies of the tables to change.
     package func tables(in directory: String, report: (String) -> Void) throws -> PastTables {
@@ -84,11 +84,11 @@ package struct RestoreSource {
         let directory: String =
             switch kind {
             case .backup(let path): path
-            case .followed(let generation): generation.directory
+            case .continuousBackup(let generation): generation.directory
             case .nodes(let paths): paths.first { FileLookup.mayExist("\($0)/\(SavedClusterFile.name)") } ?? paths[0]
             }
         let own = "\(directory)/\(SavedClusterFile.name)"
-        if path == nil, case .followed(let generation) = kind, let text = generation.manifest.clusterFile {
+        if path == nil, case .continuousBackup(let generation) = kind, let text = generation.manifest.clusterFile {
             return (try ParsedFile(text: text, name: own), own)
         }
         guard path != nil || FileLookup.mayExist(own) else {
@@ -96,14 +96,14 @@ package struct RestoreSource {
         }
         let file = try ParsedFile(path: path ?? own)
         guard path == nil, case .nodes(let paths) = kind else { return (file, path ?? own) }
-        return (try failing { try StoppedNodes.currentClusterFile(file, among: paths) }, own)
+        return (try mapToExitFailure { try StoppedNodes.currentClusterFile(file, among: paths) }, own)
     }
 
     /// The map as a cluster file, when salvaging nodes whose cluster file is stored elsewhere. Nil for any other source.
     func mapAsClusterFile() throws(ExitFailure) -> ParsedFile? {
         guard salvages, case .nodes(let paths) = kind else { return nil }
         guard !paths.contains(where: { FileLookup.mayExist("\($0)/\(SavedClusterFile.name)") }) else { return nil }
-        return try failing { try StoppedNodes.mapFile(of: paths) }
+        return try mapToExitFailure { try StoppedNodes.mapFile(of: paths) }
     }
 
     /// The name of the source's node. Nil unless the source is the directory of exactly one node.
@@ -112,7 +112,7 @@ package struct RestoreSource {
     /// The source's path, if it is a plain backup with the shards of `cluster`, and so needs no conversion.
     func backup(of cluster: ClusterDescription) throws(ExitFailure) -> String? {
         guard case .backup(let path) = kind, !salvages else { return nil }
-        return try RestorePlan.fits(path, cluster) ? path : nil
+        return try RestorePlan.hasSameShards(path, cluster) ? path : nil
     }
 
     /// `decree restore --out`: converts the source at `paths` into a plain backup at `out`.
@@ -122,30 +122,30 @@ package struct RestoreSource {
     )
         throws
     {
-        var loss: ExitFailure?
+        var dataLossFailure: ExitFailure?
         try BackupOutput.write(to: out) { directory in
             try ScratchDirectory.withBackup(at: paths[0], in: directory, salvages: salvages) { first in
                 let source = try RestoreSource(
                     [first] + paths.dropFirst(), point: point, salvages: salvages, requiring: requiredKeys)
                 let file = try source.clusterFile(configurationPath).file
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
-                loss = try source.write(to: directory, for: file.cluster, report: printNow)
+                dataLossFailure = try source.write(to: directory, for: file.cluster, report: printNow)
             }
         }
         printNow(
             "\(BackupOutput.name(of: out)) is a plain backup: \(out == StandardStream.path ? "tar" : "decree sql"), decree export and decree restore take it"
         )
-        if let loss { throw loss }
+        if let dataLossFailure { throw dataLossFailure }
     }
 
-    /// Writes a plain backup into `directory`, which must exist and have no tables. Returns `PastTables.loss`.
+    /// Writes a plain backup into `directory`, which must exist and have no tables. Returns `PastTables.dataLossFailure`.
     func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) -> ExitFailure? {
-        try failing {
+        try mapToExitFailure {
             let past = try prepareTables(in: directory, for: cluster, report: report)
             let tables = past.paths
             let users = try users(of: past, report: report)
             let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
-            if past.keys?.fit(cluster) == true {
+            if past.keys?.matchesShards(cluster) == true {
                 invariant(cluster.shards.allSatisfy { tables[$0.name] != nil }, "tables that fit a cluster file include each of its shards")
                 for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
             } else {
@@ -167,7 +167,7 @@ package struct RestoreSource {
                 cluster: past.clusterName, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
             manifest.incomplete = past.incomplete.isEmpty ? nil : past.incomplete
             try manifest.write(in: directory, users: users)
-            return past.loss
+            return past.dataLossFailure
         }
     }
 
@@ -175,7 +175,8 @@ package struct RestoreSource {
     private func users(of past: PastTables, report: (String) -> Void) throws -> SavedUsers? {
         switch kind {
         case .backup(let path): try salvages ? past.salvagedUsers : SavedUsers(backup: path)
-        case .followed(let generation): try generation.manifest.usersVersion.map { _ in try SavedUsers(generation: generation.directory) }
+        case .continuousBackup(let generation):
+            try generation.manifest.usersVersion.map { _ in try SavedUsers(generation: generation.directory) }
         case .nodes(let paths): try SavedUsers(nodes: paths, report: report)
         }
     }
@@ -188,7 +189,7 @@ package struct RestoreSource {
     {
         var found = SalvageReport()
         func rewind(
-            _ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil,
+            _ shards: [TableWithLog], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil,
             followedUntil: UInt64? = nil
         ) throws
             -> PastTables
@@ -197,16 +198,16 @@ package struct RestoreSource {
             if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
             try point.sharedEntryWarning(in: shards).map(report)
             let used = shards.filter { rewind.cut[$0.name] != nil }
-            for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
-            var incomplete = try nodes.map { try describeLosses(of: used, in: $0, rewind, report) } ?? []
+            for shard in used { try reportRestorePoint(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
+            var incomplete = try nodes.map { try reportLosses(of: used, in: $0, rewind, report) } ?? []
             for name in try followedUntil.map({ try point.shardsEndingEarlier(among: used, followedUntil: $0, ends: rewind.ends) }) ?? [] {
                 report("\(name): WRITES MAY BE MISSING: the backup has not had all logs since before that entry")
                 incomplete.insert(name)
             }
-            for shard in rewind.keys.lagging.sorted() {
+            for shard in rewind.keys.laggingShards.sorted() {
                 report("\(shard): its log ends before keys have left it, so the keys that are taken from it lack their later writes")
             }
-            if !rewind.isWhole {
+            if !rewind.hasWholeTransactions {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
             let advice = nodes != nil ? "give a majority of the nodes as --from" : "wait for the backup"
@@ -216,7 +217,7 @@ package struct RestoreSource {
                 try requireLogsReachPoint(rewind, incomplete: Set(misdated), advice: "name a command with --before")
                 incomplete.formUnion(misdated)
             }
-            incomplete.formUnion(try shardsInDoubt(rewind.doubts, report))
+            incomplete.formUnion(try shardsWithAmbiguousBoundary(rewind.doubts, report))
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
             incomplete.formUnion(found.incompleteShards)
@@ -224,7 +225,7 @@ package struct RestoreSource {
             let cutShort = nodes != nil && point == .end ? rewind.heldBackShards : []
             return PastTables(
                 clusterName: name, paths: paths, keys: rewind.keys, incomplete: incomplete.sorted(), rewind: rewind,
-                loss: loss(in: shardsLackingWrites(rewind, incomplete: incomplete.union(cutShort))))
+                dataLossFailure: dataLossFailure(in: shardsLackingWrites(rewind, incomplete: incomplete.union(cutShort))))
         }
         switch kind {
         case .backup(let path) where salvages:
@@ -235,13 +236,14 @@ package struct RestoreSource {
             let incomplete = Set(saved.incompleteShards + saved.salvageReport.incompleteShards).sorted()
             return PastTables(
                 clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users,
-                loss: loss(in: incomplete))
+                dataLossFailure: dataLossFailure(in: incomplete))
         case .backup(let path):
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
             let incomplete = Self.incompleteShards(ofBackup: path)
-            return PastTables(clusterName: name, paths: tables, keys: nil, incomplete: incomplete, loss: loss(in: incomplete))
-        case .followed(let generation):
-            defer { withExtendedLifetime(generation.hold) {} }
+            return PastTables(
+                clusterName: name, paths: tables, keys: nil, incomplete: incomplete, dataLossFailure: dataLossFailure(in: incomplete))
+        case .continuousBackup(let generation):
+            defer { withExtendedLifetime(generation.readLock) {} }
             if !salvages { try generation.checkFiles() }
             generation.notes.forEach(report)
             if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
@@ -255,11 +257,11 @@ package struct RestoreSource {
             let nodes = try StoppedNodes(paths, given: cluster(), salvages: salvages)
             defer { withExtendedLifetime(nodes) {} }
             var shards = try nodes.shards(found: &found, report: report) { Self.scratchPath($0, in: directory) }
-            if point == .end, !nodes.salvaged.isEmpty {
+            if point == .end, !nodes.salvagedShardNames.isEmpty {
                 // Apply the whole logs, since a cut can't lie before a table. Otherwise one transaction would take the intact shards back
                 // to where a damaged log ends.
                 for shard in shards { try shard.table.rollForward(shard.log, through: shard.log.lastSlot) }
-                shards = try shards.map { try LoggedShard(name: $0.name, table: $0.table, log: $0.log) }
+                shards = try shards.map { try TableWithLog(name: $0.name, table: $0.table, log: $0.log) }
             }
             return try rewind(shards, of: nodes.cluster, named: nodes.name, nodes: nodes)
         }
@@ -279,18 +281,18 @@ package struct RestoreSource {
         guard let wantedKeys else { return [] }
         // A log that ends early also holds back the shards that it shares a transaction or a move of keys with.
         let heldBack = incomplete.isEmpty ? [] : rewind.heldBackShards
-        return incomplete.union(heldBack).union(rewind.keys.lagging).sorted().filter { name in
+        return incomplete.union(heldBack).union(rewind.keys.laggingShards).sorted().filter { name in
             // When salvaging, ignore the key ranges: a damaged shard may have lost its record of them.
             salvages || (rewind.keys.ranges[name] ?? [.all]).contains { wantedKeys.mayMatch(from: $0.lower, before: $0.upper) }
         }
     }
 
     /// The failure to exit with if the backup's manifest lists incomplete shards.
-    func loss(ofBackup path: String) -> ExitFailure? { loss(in: Self.incompleteShards(ofBackup: path)) }
+    func dataLossFailure(ofBackup path: String) -> ExitFailure? { dataLossFailure(in: Self.incompleteShards(ofBackup: path)) }
 
     private static func incompleteShards(ofBackup path: String) -> [String] { (try? BackupManifest.read(path))?.incomplete ?? [] }
 
-    private func loss(in shards: [String]) -> ExitFailure? {
+    private func dataLossFailure(in shards: [String]) -> ExitFailure? {
         guard wantedKeys != nil, !shards.isEmpty else { return nil }
         return .incomplete(
             "the result is usable, but may lack keys or acknowledged writes of \(NameList.text(shards)); --allow-missing-writes accepts that"
@@ -298,7 +300,7 @@ package struct RestoreSource {
     }
 
     /// Returns the shards that the doubts affect. With required keys, throws instead if a doubt affects one of them.
-    private func shardsInDoubt(_ doubts: [BoundaryDoubt], _ report: (String) -> Void) throws(ExitFailure) -> Set<String> {
+    private func shardsWithAmbiguousBoundary(_ doubts: [BoundaryDoubt], _ report: (String) -> Void) throws(ExitFailure) -> Set<String> {
         guard let requiredKeys else {
             if let first = doubts.first { report(first.text) }
             return Set(doubts.map(\.shard))
@@ -308,17 +310,17 @@ package struct RestoreSource {
     }
 
     /// Reports what may have been lost. Returns the shards that may lack acknowledged writes.
-    private func describeLosses(of shards: [LoggedShard], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void)
+    private func reportLosses(of shards: [TableWithLog], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void)
         throws -> Set<String>
     {
         var openEnds = rewind.ends
         // The entry that `--before` names has taken effect, although a node that was killed may not have recorded that it is chosen.
         for shard in shards where try point.namesEntry(after: rewind.ends[shard.name], in: shard) { openEnds[shard.name] = nil }
-        let minorities = try nodes.withoutMajority(upTo: openEnds)
+        let minorities = try nodes.shardsWithoutMajority(upTo: openEnds)
         let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
-        var incomplete = Set<String>(minorities + rewind.absent + nodes.salvaged + lost)
+        var incomplete = Set<String>(minorities + rewind.absentShards + nodes.salvagedShardNames + lost)
         for name in lost { report("\(name): ITS KEYS ARE LOST, unless a former shard still has them: no directory has a table of it") }
-        for name in nodes.salvaged where !lost.contains(name) {
+        for name in nodes.salvagedShardNames where !lost.contains(name) {
             report(
                 "\(name): WRITES MAY BE MISSING, also its parts of transactions: it comes from a damaged replica, so keep that directory")
         }
@@ -340,14 +342,14 @@ package struct RestoreSource {
                         + "its part of a transaction, a split or a merge")
             }
         }
-        for name in rewind.absent where !lost.contains(name) {
+        for name in rewind.absentShards where !lost.contains(name) {
             report(
                 "\(name): WRITES MAY BE MISSING, also its parts of transactions: no directory has it, so its keys come from a former shard")
         }
         return incomplete
     }
 
-    private func describeWrongClocks(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
+    private func reportWrongClocks(_ shard: TableWithLog, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
         if let correction = shard.times.stampCorrection(of: cut) {
             report(
                 "\(shard.name): a leader's clock was ahead, so the slots from \(correction.correctedSlots.lowerBound) on may be later than that"
@@ -364,25 +366,25 @@ package struct RestoreSource {
     }
 
     /// Whether the entry's timestamp is in the future, or after those of later entries. It may then have been written before the instant.
-    private static func mayBeStampedTooLate(_ slot: Slot, in shard: LoggedShard) throws(StorageError) -> Bool {
+    private static func mayBeStampedTooLate(_ slot: Slot, in shard: TableWithLog) throws(StorageError) -> Bool {
         guard let row = try row(slot, in: shard) else { return false }
         let now = UInt64(Date().timeIntervalSince1970 * 1000)
         return shard.times.latestPossibleWriteTime(of: row) != nil
             || shard.times.estimatedUnixMilliseconds(of: row) > now + EntryWriteTimes.clockSkewMillisecondsMax
     }
 
-    private static func row(_ slot: Slot, in shard: LoggedShard) throws(StorageError) -> SlottedEntry? {
+    private static func row(_ slot: Slot, in shard: TableWithLog) throws(StorageError) -> SlottedEntry? {
         try shard.log.entry(at: slot).map { SlottedEntry(slot: slot, entry: $0) }
     }
 
-    private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
+    private func reportRestorePoint(_ shard: TableWithLog, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
         let time: UInt64 = max(
             shard.time,
             try shard.log.entry(at: cut).map { shard.times.estimatedUnixMilliseconds(of: SlottedEntry(slot: cut, entry: $0)) } ?? 0)
         report(
             "\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut)")
                 + (time > 0 ? ", at \(TimeText.of(time))" : ""))
-        if point != .end { try describeWrongClocks(shard, at: cut, report) }
+        if point != .end { try reportWrongClocks(shard, at: cut, report) }
         var flush: Slot?
         try shard.log.forEachEntryBatch(after: shard.start, through: cut) { entries in
             flush =
@@ -395,7 +397,7 @@ package struct RestoreSource {
 }
 
 /// Runs `body`, and converts any error to an `ExitFailure` with the right exit code.
-package func failing<Result>(_ body: () throws -> Result) throws(ExitFailure) -> Result {
+package func mapToExitFailure<Result>(_ body: () throws -> Result) throws(ExitFailure) -> Result {
     do { return try body() } catch {
         throw error as? ExitFailure ?? (error as? StorageError).map { ExitFailure($0) } ?? .inputOutput("\(error)")
     }

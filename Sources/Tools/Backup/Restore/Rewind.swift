@@ -15,10 +15,10 @@ package struct Rewind {
     /// The restore's own entries, applied to each table after the cut.
     package let added: [String: [SlottedEntry]]
     package let keys: KeyOwnership
-    /// The shards that have no table here, and may have had newer values. See `RestoreCut.absent`.
-    package let absent: [String]
+    /// The shards that have no table here, and may have had newer values. See `RestoreCut.absentShards`.
+    package let absentShards: [String]
     /// False if a table already contained a transaction whose part is missing from another shard's log.
-    package let isWhole: Bool
+    package let hasWholeTransactions: Bool
     /// Why a restore `--before` a command may be inexact. Empty for any other restore point.
     package let doubts: [BoundaryDoubt]
 
@@ -28,15 +28,15 @@ package struct Rewind {
     /// `cluster` lists all these shards, with their splits and merges. With `logsMayLag`, the logs may end days apart. With `allowsGaps`,
     /// some keys may be in no table.
     package init(
-        _ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false
+        _ shards: [TableWithLog], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false
     ) throws {
         let found = try RestoreCut(shards, of: cluster, to: point, logsMayLag: logsMayLag)
         let rollForward = found.rollForward
         ends = found.ends
-        absent = found.absent
+        absentShards = found.absentShards
         cut = rollForward.cut.slots
-        isWhole = rollForward.cut.isWhole
-        guard isWhole || point == .end else {
+        hasWholeTransactions = rollForward.cut.hasWholeTransactions
+        guard hasWholeTransactions || point == .end else {
             throw ExitFailure.configuration("a table already has a transaction that other shards get only later: name a later instant")
         }
         var doubts: [BoundaryDoubt] = []

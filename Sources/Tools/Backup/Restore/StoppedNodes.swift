@@ -18,9 +18,9 @@ struct StoppedNodes {
     private let replicas: [StoppedShard]
     private let locks: [NodeDirectoryLock]
     /// Directories that lack a copy of the map, although others have one.
-    private let withoutMap: [String]
+    private let directoriesWithoutMap: [String]
     /// Replicas that never joined a group, although their shard has started.
-    private let leftOut: [StoredReplica]
+    private let neverJoinedReplicas: [StoredReplica]
     /// Whether the map's replicas have different first members. Nothing else reveals two clusters if the directories share no shard.
     private let hasTwoMaps: Bool
 
@@ -51,7 +51,7 @@ struct StoppedNodes {
             throw ExitFailure.configuration("the directories are of two clusters, \(owners[0]) and \(other)")
         }
         let map = try Self.newestMap(of: paths)
-        withoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
+        directoriesWithoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
         let names = Set<String>(all.map(\.owner.shardName) + damaged.keys)
         let isGiven = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
         let cluster = try (isGiven ? nil : map)?.rows.cluster(source: "the map") ?? given
@@ -73,14 +73,15 @@ struct StoppedNodes {
             )
         }
         let begun = Set<String>(replicas.map(\.name))
-        leftOut = all.filter { $0.bootstrapMembersIfJoined.isEmpty && begun.contains($0.owner.shardName) }
+        neverJoinedReplicas = all.filter { $0.bootstrapMembersIfJoined.isEmpty && begun.contains($0.owner.shardName) }
         (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
     }
 
     /// Opens the replicas. The damaged ones are keyed by shard name.
-    private static func read(_ directories: [String]) throws -> (intact: [StoredReplica], damaged: [String: [StoppedShard.Damaged]]) {
+    private static func read(_ directories: [String]) throws -> (intact: [StoredReplica], damaged: [String: [StoppedShard.DamagedReplica]])
+    {
         var intact: [StoredReplica] = []
-        var damaged: [String: [StoppedShard.Damaged]] = [:]
+        var damaged: [String: [StoppedShard.DamagedReplica]] = [:]
         for directory in directories {
             do throws(StorageError) { intact.append(try StoredReplica(stopped: directory)) } catch {
                 guard error.isAboutContents else { throw error }
@@ -93,11 +94,11 @@ struct StoppedNodes {
     /// The shard's quarantined replicas that may have writes that its present members lack.
     private static func quarantinedReplicas(_ shard: ShardDescription, in paths: [String], aheadOf members: [StoredReplica]) throws
         -> [StoppedShard
-        .Damaged]
+        .DamagedReplica]
     {
         guard !shard.isRemoved else { return [] }
         let last = members.filter(\.holdsShardData).map(\.lastLogSlot).max()
-        return try paths.flatMap(ReplicaPaths.setAside).map { "\($0)/\(shard.name)" }.filter(ReplicaPaths.isReplica)
+        return try paths.flatMap(ReplicaPaths.quarantinedFolders).map { "\($0)/\(shard.name)" }.filter(ReplicaPaths.isReplica)
             .filter { directory in try last.map { try ReplicaSalvage(replicaDirectory: directory).lastRecoverableSlot > $0 } ?? true }
             .map { ($0, StorageError(.damaged, "\($0) has been set aside")) }
     }
@@ -118,8 +119,8 @@ struct StoppedNodes {
     }
 
     /// Copies each shard's table to its `path`, and its log next to it.
-    func shards(found: inout SalvageReport, report: (String) -> Void, path: (_ shard: String) -> String) throws -> [LoggedShard] {
-        for directory in withoutMap {
+    func shards(found: inout SalvageReport, report: (String) -> Void, path: (_ shard: String) -> String) throws -> [TableWithLog] {
+        for directory in directoriesWithoutMap {
             report("\(directory) has no copy of the map: if all the others have missed a merge, leave them out, or its writes are lost")
         }
         if hasTwoMaps {
@@ -127,7 +128,7 @@ struct StoppedNodes {
                 "THE DIRECTORIES MAY BE OF TWO CLUSTERS: their maps have two histories; leave out those from before a restore or a recovery"
             )
         }
-        for replica in leftOut { report("\(replica.directory) is left out: that replica has never been a member of its group") }
+        for replica in neverJoinedReplicas { report("\(replica.directory) is left out: that replica has never been a member of its group") }
         for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.name == shard.name }) {
             report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
         }
@@ -137,10 +138,10 @@ struct StoppedNodes {
     }
 
     /// The shards that come from damaged replicas.
-    var salvaged: [String] { replicas.filter(\.isSalvaged).map(\.name) }
+    var salvagedShardNames: [String] { replicas.filter(\.isSalvaged).map(\.name) }
 
     /// The shards whose absent replicas could have acknowledged writes on their own. `ends` are the last slots that the restore needs.
-    func withoutMajority(upTo ends: [String: Slot]) throws -> [String] {
+    func shardsWithoutMajority(upTo ends: [String: Slot]) throws -> [String] {
         try replicas.filter { try ends[$0.name].map($0.lacksMajority) ?? false }.map(\.name)
     }
 

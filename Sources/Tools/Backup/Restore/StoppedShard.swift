@@ -5,7 +5,7 @@ import DecreeStorage
 
 /// One shard's replicas in the directories of stopped nodes, and which of them a restore uses.
 struct StoppedShard {
-    typealias Damaged = (directory: String, error: StorageError)
+    typealias DamagedReplica = (directory: String, error: StorageError)
 
     private enum Source {
         /// The full replica with the highest chosen index, and the rest of its group.
@@ -16,11 +16,11 @@ struct StoppedShard {
 
     private let owner: ReplicaOwner
     private let source: Source
-    private let damaged: [Damaged]
+    private let damaged: [DamagedReplica]
     private let salvages: Bool
 
     /// Nil if no replica has keys. Without `salvages`, damage is an error unless the intact replicas have every acknowledged write.
-    init?(_ owner: ReplicaOwner, members: [StoredReplica], damaged: [Damaged], salvages: Bool) throws {
+    init?(_ owner: ReplicaOwner, members: [StoredReplica], damaged: [DamagedReplica], salvages: Bool) throws {
         if let other = members.first(where: { $0.bootstrapMembersIfJoined != members[0].bootstrapMembersIfJoined }) {
             throw ExitFailure.configuration(
                 "\(members[0].owner.nodeName) and \(other.owner.nodeName) have two histories of \(owner.shardName), "
@@ -39,7 +39,7 @@ struct StoppedShard {
         self.owner = owner
         self.damaged = damaged
         self.salvages = salvages
-        if let first = damaged.first, try best.map({ try Self.isComplete($0.replica, others, damaged: damaged) }) != true {
+        if let first = damaged.first, try best.map({ try Self.hasAllAcknowledgedWrites($0.replica, others, damaged: damaged) }) != true {
             guard salvages else {
                 throw ExitFailure.inputOutput(
                     "\(first.error.cause); that replica may have acknowledged writes: add the directories of other nodes, "
@@ -74,7 +74,7 @@ struct StoppedShard {
     }
 
     /// Copies the table to `path`, and the log beside it. Nil if a salvage finds nothing.
-    func copy(to path: String, losses: inout TableLosses?, report: (String) -> Void) throws(StorageError) -> LoggedShard? {
+    func copy(to path: String, losses: inout TableLosses?, report: (String) -> Void) throws(StorageError) -> TableWithLog? {
         for replica in damaged { report("\(name) has a damaged replica: \(replica.error.cause)") }
         let table = BackupTable(path: path, environment: .onRealFileSystem())
         let logPath = path + "-log"
@@ -89,12 +89,14 @@ struct StoppedShard {
             try StorageEnvironment.onRealFileSystem().fileSystem.delete(path)
             return nil
         }
-        return try LoggedShard(name: name, table: table, log: log)
+        return try TableWithLog(name: name, table: table, log: log)
     }
 
     /// Whether the intact replicas have every acknowledged write. A replica with a damaged table still contributes its log, which must
     /// reach back to `best`.
-    private static func isComplete(_ best: StoredReplica, _ others: [StoredReplica], damaged: [Damaged]) throws(StorageError) -> Bool {
+    private static func hasAllAcknowledgedWrites(_ best: StoredReplica, _ others: [StoredReplica], damaged: [DamagedReplica])
+        throws(StorageError) -> Bool
+    {
         // A damaged replica may be ahead of all logs, if one of the intact directories is an older copy.
         var end = best.chosenUpTo
         for replica in [best] + others { _ = try replica.log.scanEntriesAndDamage(after: end) { end = $0.last?.slot ?? end } }

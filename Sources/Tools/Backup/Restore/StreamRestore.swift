@@ -7,8 +7,8 @@ package enum StreamRestore {
     /// `prepare` gets the path of the unpacked backup. If that or the stream fails, the directory is left as it was.
     package static func run(into directory: String, salvages: Bool, prepare: (String) throws -> NodeRestore) throws(ExitFailure) {
         let stream = try StandardStream.input()
-        try RestorePlan.checkIsFree(directory)
-        let restore = try failing { try unpack(stream, in: directory, salvages: salvages, prepare) }
+        try RestorePlan.requireEmptyDirectory(directory)
+        let restore = try mapToExitFailure { try unpack(stream, in: directory, salvages: salvages, prepare) }
         defer { deleteFiles(in: directory) }
         try restore.run()
     }

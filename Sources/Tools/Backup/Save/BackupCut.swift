@@ -17,7 +17,7 @@ package struct LoggedCommit: Hashable, Sendable {
 }
 
 /// A step of a split or a merge, and the step in the other shard that had to come first.
-package struct MoveStep: Hashable, Sendable {
+package struct MoveDependency: Hashable, Sendable {
     let own: PreparedSlot
     let needs: PreparedSlot
 }
@@ -30,10 +30,10 @@ package struct BackupCut: Hashable, Sendable {
 
     package private(set) var slots: [String: UInt64]
     /// False if a snapshot has a commit whose prepare is beyond the cut, which means that some log ends too early.
-    package private(set) var isWhole: Bool = true
+    package private(set) var hasWholeTransactions: Bool = true
 
     /// Each range goes from a shard's snapshot to the end of its log.
-    package init(within ranges: [String: ClosedRange<UInt64>], moves: [MoveStep] = [], _ forEachCommit: Commits) rethrows {
+    package init(within ranges: [String: ClosedRange<UInt64>], moves: [MoveDependency] = [], _ forEachCommit: Commits) rethrows {
         slots = ranges.mapValues(\.upperBound)
         var former: [String: UInt64] = [:]
         // Repeat until stable: moving the cut back may drop the prepare of a commit that this pass already accepted.
@@ -41,27 +41,31 @@ package struct BackupCut: Hashable, Sendable {
             former = slots
             try forEachCommit { commit in
                 guard let range = ranges[commit.shard], commit.slot <= slots[commit.shard] ?? 0, !includes(commit.prepares) else { return }
-                if commit.slot > range.lowerBound { slots[commit.shard] = commit.slot - 1 } else { isWhole = false }
+                if commit.slot > range.lowerBound { slots[commit.shard] = commit.slot - 1 } else { hasWholeTransactions = false }
             }
             for step in moves where step.own.slot <= slots[step.own.shard] ?? 0 && !includes([step.needs]) {
                 if step.own.slot > ranges[step.own.shard]?.lowerBound ?? 0 {
                     slots[step.own.shard] = step.own.slot - 1
                 } else {
-                    isWhole = false
+                    hasWholeTransactions = false
                 }
             }
         }
     }
 
-    /// The lowest cut that keeps all entries up to `anchors`, and every transaction that a shard had prepared by its slot in `anchors`.
-    static func slotsNeeded(by anchors: [String: UInt64], moves: [MoveStep], _ forEachCommit: Commits) rethrows -> [String: UInt64] {
-        var slots = anchors
+    /// The lowest cut that keeps all entries up to `slotsBeforeCommand`, and every transaction that a shard had prepared by its slot in `slotsBeforeCommand`.
+    static func slotsNeeded(by slotsBeforeCommand: [String: UInt64], moves: [MoveDependency], _ forEachCommit: Commits) rethrows -> [String:
+        UInt64]
+    {
+        var slots = slotsBeforeCommand
         var former: [String: UInt64] = [:]
         func need(_ other: PreparedSlot) { slots[other.shard] = max(slots[other.shard] ?? 0, other.slot) }
         while slots != former {
             former = slots
             try forEachCommit { commit in
-                guard commit.slot <= slots[commit.shard] ?? 0 || commit.prepares.contains(where: { $0.slot <= anchors[$0.shard] ?? 0 })
+                guard
+                    commit.slot <= slots[commit.shard] ?? 0
+                        || commit.prepares.contains(where: { $0.slot <= slotsBeforeCommand[$0.shard] ?? 0 })
                 else { return }
                 commit.prepares.forEach(need)
             }

@@ -21,19 +21,19 @@ package struct BackupExport {
 
     /// Exports the keys as of `point`. The backup's path and `out` may each be `-`, for standard input or output.
     package func run(from backup: [String], at point: RestorePoint, requiring requiredKeys: KeyFilter?, to out: String) throws {
-        var loss: ExitFailure?
+        var dataLossFailure: ExitFailure?
         func export(to path: String) throws {
             guard !FileManager.default.fileExists(atPath: path) else {
                 throw ExitFailure.configuration("\(path) is there already: name a new file")
             }
             let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
             guard access(folder, W_OK) == 0 else { throw OutputFile.failure("write", path) }
-            loss = try PastKeys.with(backup, at: point, requiring: requiredKeys, in: folder) {
+            dataLossFailure = try PastKeys.with(backup, at: point, requiring: requiredKeys, in: folder) {
                 try write($0, to: path, named: BackupOutput.name(of: out))
             }
         }
         if out == StandardStream.path {
-            let stream = try StandardStream.takeOutput()
+            let stream = try StandardStream.reserveOutput()
             // Write a file first: any key may be refused, and output to a stream can't be undone.
             try ScratchDirectory.with { directory in
                 try export(to: "\(directory)/dump.rdb")
@@ -43,7 +43,7 @@ package struct BackupExport {
         } else {
             try export(to: out)
         }
-        if let loss { throw loss }
+        if let dataLossFailure { throw dataLossFailure }
     }
 
     private func write(_ keys: PastKeys, to path: String, named name: String) throws {

@@ -63,7 +63,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     {
         let found = try sizeAndChecksum(path)
         if found.byteCount == bytes, found.hash == hash.flatMap({ UInt64($0, radix: 16) }) { return }
-        if let seal, seal.isOlderThanFile(path), try failing({ try seal.matchesRowsInFile(path) }) { return }
+        if let seal, seal.isOlderThanFile(path), try mapToExitFailure({ try seal.matchesRowsInFile(path) }) { return }
         throw .inputOutput(
             "\(path) is not the file that was backed up: its size or its hash differs from \(list); take another copy or backup"
                 + (seal == nil ? ". If it has only got an index or a view, decree restore --salvage reads it" : ""))
@@ -72,7 +72,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     /// The size and the hash of a shard's file. Reads the whole file, in chunks.
     static func sizeAndChecksum(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
         guard access(path, R_OK) == 0 else { throw OutputFile.failure("open", path) }
-        return try failing { try BackupTable(path: path, environment: .onRealFileSystem()).measure() }
+        return try mapToExitFailure { try BackupTable(path: path, environment: .onRealFileSystem()).measure() }
     }
 
     /// Builds the manifest entry of the file `NAME.sqlite` in `directory`. Reads the whole file to hash it.
@@ -81,7 +81,9 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         return Shard(
             name: name, keys: keys, file: "\(name).sqlite", slot: slot.rawValue, cut: cut?.rawValue, bytes: byteCount,
             hash: hexadecimal(hash),
-            seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", environment: .onRealFileSystem()).readFingerprint() })
+            seal: try mapToExitFailure {
+                try BackupTable(path: "\(directory)/\(name).sqlite", environment: .onRealFileSystem()).readFingerprint()
+            })
     }
 
     /// Writes the users and the manifest. Call this last: a directory is not a backup until it has a manifest.
@@ -94,7 +96,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
             hashes[file] = hexadecimal(try Self.sizeAndChecksum("\(directory)/\(file)").hash)
         }
         manifest.hashes = hashes
-        try OutputFile.write(CheckedJSON.adding(to: JSONText.of(manifest)) + "\n", to: "\(directory)/\(Self.name)")
+        try OutputFile.write(ChecksummedJSON.adding(to: JSONText.of(manifest)) + "\n", to: "\(directory)/\(Self.name)")
     }
 
     func checkHash(of file: String, in directory: String) throws(ExitFailure) {
@@ -109,7 +111,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         guard let data = FileManager.default.contents(atPath: path) else {
             throw .configuration("\(path) can't be read: is \(directory) a complete backup?")
         }
-        guard CheckedJSON.isIntact(data) else {
+        guard ChecksummedJSON.isIntact(data) else {
             throw .inputOutput("\(path) does not match its checksum: take another backup or, if you have edited it, take the checksum out")
         }
         let manifest: BackupManifest

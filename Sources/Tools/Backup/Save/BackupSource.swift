@@ -17,7 +17,7 @@ package protocol BackupSource {
     func ask(_ node: String, _ requests: RequestPipeline, seconds: Int, meanwhile: () throws -> Void, take: (Reply) throws -> Void) throws
         -> QueryError?
     /// Starts long-running work on the backup's files in the background.
-    func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork
+    func start(_ work: @escaping @Sendable () throws -> Void) -> BackgroundBackupTask
     /// Waits a moment before another attempt.
     func pause() throws
     /// Shows a message to the operator.

@@ -16,7 +16,7 @@ package struct BackupVerification {
     /// Returns whether the backup is intact. `kind` is the classification of `root`.
     package static func run(_ kind: DataPath, at root: String, shownAs name: String) throws(ExitFailure) -> Bool {
         var verification = BackupVerification(root, shownAs: name)
-        let subject = try failing { try verification.checkBackup(kind) }
+        let subject = try mapToExitFailure { try verification.checkBackup(kind) }
         let count = verification.problemCount
         printNow("\(subject): \(count == 0 ? "sound" : counted(count, "problem"))")
         return count == 0
@@ -34,11 +34,11 @@ package struct BackupVerification {
 
     /// Checks the backup, and returns a description of it for the summary line.
     private mutating func checkBackup(_ kind: DataPath) throws -> String {
-        if let part = kind.warning { fail("INCOMPLETE", part) }
+        if let part = kind.warning { reportProblem("INCOMPLETE", part) }
         switch kind {
         case .file(let path, _), .tableWithoutLog(let path): return checkFile(path)
-        case .followed: return try checkFollowed()
-        case .backup(let path), .node(let path), .replica(let path): return try checkPlain(path)
+        case .continuousBackup: return try checkContinuousBackup()
+        case .backup(let path), .node(let path), .replica(let path): return try checkPlainBackup(path)
         }
     }
 
@@ -50,7 +50,7 @@ package struct BackupVerification {
         return "a backup in one file"
     }
 
-    private mutating func checkPlain(_ directory: String) throws -> String {
+    private mutating func checkPlainBackup(_ directory: String) throws -> String {
         let manifest: BackupManifest
         do { manifest = try BackupManifest.read(directory) } catch {
             throw ExitFailure.inputOutput(error.description.replacing(root, with: shownRoot))
@@ -64,17 +64,17 @@ package struct BackupVerification {
         }
         if manifest.usersVersion ?? 0 > 0 { checkAndReport("\(directory)/\(SavedUsers.name)") { _ = try SavedUsers(backup: directory) } }
         checkClusterFile(in: directory, of: manifest)
-        if let warning = manifest.warning { say("note", warning) }
+        if let warning = manifest.warning { printFinding("note", warning) }
         return "a backup of cluster \(manifest.cluster), taken at \(manifest.takenAt)"
     }
 
-    private mutating func checkFollowed() throws -> String {
-        let listed = try FollowManifest.all(inCopy: root)
-        for path in FollowManifest.generations(in: root) where !listed.contains(where: { $0.directory == path }) {
-            if listed.isEmpty || FollowManifest.isCutShort(in: path) {
-                fail("INCOMPLETE", "\(path) has no complete \(FollowManifest.name)")
+    private mutating func checkContinuousBackup() throws -> String {
+        let listed = try GenerationManifest.all(inCopy: root)
+        for path in GenerationManifest.generations(in: root) where !listed.contains(where: { $0.directory == path }) {
+            if listed.isEmpty || GenerationManifest.isTruncated(in: path) {
+                reportProblem("INCOMPLETE", "\(path) has no complete \(GenerationManifest.name)")
             } else {
-                say("note", "\(path) has not begun, and a restore leaves it out")
+                printFinding("note", "\(path) has not begun, and a restore leaves it out")
             }
         }
         let until = try listed.compactMap { try checkGeneration($0.manifest, in: $0.directory) }.max()
@@ -82,22 +82,24 @@ package struct BackupVerification {
     }
 
     /// Checks one generation, and returns the latest time that it can restore. Nil if it is unusable.
-    private mutating func checkGeneration(_ listed: FollowManifest, in directory: String) throws -> UInt64? {
+    private mutating func checkGeneration(_ listed: GenerationManifest, in directory: String) throws -> UInt64? {
         for path in try RoundFiles(in: directory, environment.fileSystem).damagedPaths() {
-            fail("DAMAGED", "\(path) has a damaged line")
+            reportProblem("DAMAGED", "\(path) has a damaged line")
         }
-        if FollowManifest.first(in: directory, environment.fileSystem) == nil {
-            let path = "\(directory)/\(FollowManifest.name)"
-            fail(Self.isFile(path) && !FollowManifest.isCutShort(in: directory) ? "DAMAGED" : "INCOMPLETE", "\(path) can't be read")
+        if GenerationManifest.first(in: directory, environment.fileSystem) == nil {
+            let path = "\(directory)/\(GenerationManifest.name)"
+            reportProblem(
+                Self.isFile(path) && !GenerationManifest.isTruncated(in: directory) ? "DAMAGED" : "INCOMPLETE", "\(path) can't be read")
         }
-        let copy = try GenerationCopy(listed, in: directory, environment: environment)
-        if let shortfall = copy.shortfall {
-            fail(copy.isDamaged ? "DAMAGED" : "INCOMPLETE", "\(directory) does not reach \(TimeText.of(listed.until)): \(shortfall)")
+        let copy = try GenerationContents(listed, in: directory, environment: environment)
+        if let incompleteReason = copy.incompleteReason {
+            reportProblem(
+                copy.isDamaged ? "DAMAGED" : "INCOMPLETE", "\(directory) does not reach \(TimeText.of(listed.until)): \(incompleteReason)")
         }
         guard let held = copy.manifest else { return nil }
         let formerCount = problemCount
         for shard in held.shards where shard.slot > 0 {
-            let path = FollowManifest.tablePath(of: shard.name, in: directory)
+            let path = GenerationManifest.tablePath(of: shard.name, in: directory)
             checkAndReport(path) {
                 try BackupGeneration(held, in: directory).checkSnapshot(of: shard)
                 try Self.checkRows(path)
@@ -105,12 +107,12 @@ package struct BackupVerification {
         }
         if let version = held.usersVersion { checkUsers(SavedUsers.name(ofVersion: version), in: directory) }
         if let text = held.clusterFile {
-            do { _ = try ParsedFile(text: text, name: "the cluster file of \(directory)") } catch { fail("DAMAGED", "\(error)") }
+            do { _ = try ParsedFile(text: text, name: "the cluster file of \(directory)") } catch { reportProblem("DAMAGED", "\(error)") }
         } else {
             checkClusterFile(in: directory)
         }
         guard problemCount == formerCount else { return nil }
-        say("ok", "\(directory): its logs reach from \(TimeText.of(held.since)) to \(TimeText.of(held.until))")
+        printFinding("ok", "\(directory): its logs reach from \(TimeText.of(held.since)) to \(TimeText.of(held.until))")
         return held.until
     }
 
@@ -121,7 +123,7 @@ package struct BackupVerification {
     private mutating func checkClusterFile(in directory: String, of manifest: BackupManifest? = nil) {
         let path = "\(directory)/\(SavedClusterFile.name)"
         guard Self.isFile(path) || manifest?.hashes?[SavedClusterFile.name] != nil else {
-            return say("note", "\(path) is not there: a restore needs --config")
+            return printFinding("note", "\(path) is not there: a restore needs --config")
         }
         checkAndReport(path) {
             _ = try ParsedFile(path: path)
@@ -136,18 +138,18 @@ package struct BackupVerification {
 
     private mutating func checkAndReport(_ path: String, _ body: () throws -> Void) {
         guard access(path, R_OK) == 0 else {
-            return fail(errno == ENOENT ? "INCOMPLETE" : "UNCHECKED", OutputFile.failure("read", path).description)
+            return reportProblem(errno == ENOENT ? "INCOMPLETE" : "UNCHECKED", OutputFile.failure("read", path).description)
         }
-        do { try body() } catch { return fail("DAMAGED", "\(error)") }
-        say("ok", "\(path): sound")
+        do { try body() } catch { return reportProblem("DAMAGED", "\(error)") }
+        printFinding("ok", "\(path): sound")
     }
 
-    private mutating func fail(_ label: String, _ line: String) {
+    private mutating func reportProblem(_ label: String, _ line: String) {
         problemCount += 1
-        say(label, line)
+        printFinding(label, line)
     }
 
-    private func say(_ label: String, _ line: String) {
+    private func printFinding(_ label: String, _ line: String) {
         printNow(label.padding(toLength: 12, withPad: " ", startingAt: 0) + line.replacing(root, with: shownRoot))
     }
 }

@@ -13,7 +13,7 @@ import Glibc
 package struct ClusterBackup {
     private typealias Copies = (shards: [ShardCopies.Copy], users: SavedUsers?)
 
-    private static let electionSeconds = 10.0
+    private static let electionWaitSeconds = 10.0
 
     private let access: NodeAccess
     private let out: String
@@ -28,25 +28,25 @@ package struct ClusterBackup {
 
     package func run() throws {
         let status = try statusWithLeaders()
-        let shardCount = status.newestShards.count
+        let shardCount = status.shardsOfNewestMap.count
         let began = source.wallMilliseconds
         if out.hasSuffix(".sqlite") {
-            guard !FileManager.default.fileExists(atPath: out) else { throw BackupOutput.taken(out) }
+            guard !FileManager.default.fileExists(atPath: out) else { throw BackupOutput.alreadyExistsFailure(out) }
             guard shardCount == 1 else {
                 throw ExitFailure.configuration("the cluster has \(shardCount) shards: name a directory, which gets a file for each")
             }
             let directory = out.lastIndex(of: "/").map { String(out[...$0]) } ?? "."
             guard Glibc.access(directory, W_OK | X_OK) == 0 else { throw OutputFile.failure("write into", directory) }
             _ = try copy(status, in: directory) { [out] _ in out }
-            return finish(status, began: began)
+            return reportCompletion(status, began: began)
         }
-        try BackupOutput.write(to: out) { try fill($0, status) }
-        finish(status, began: began)
+        try BackupOutput.write(to: out) { try writeBackup($0, status) }
+        reportCompletion(status, began: began)
     }
 
     /// The cluster's status, after waiting for elections. Throws before anything is written, so that the same command can be run again.
     private func statusWithLeaders() throws -> ClusterStatus {
-        let deadline = Deadline(Self.electionSeconds)
+        let deadline = Deadline(Self.electionWaitSeconds)
         while true {
             let status = try source.status()
             let leaderless = incompleteShards(status)
@@ -65,7 +65,7 @@ package struct ClusterBackup {
         status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLogs) }
     }
 
-    private func finish(_ status: ClusterStatus, began: UInt64) {
+    private func reportCompletion(_ status: ClusterStatus, began: UInt64) {
         let out = BackupOutput.name(of: out)
         let incomplete = incompleteShards(status)
         guard incomplete.isEmpty else {
@@ -73,12 +73,12 @@ package struct ClusterBackup {
                 "\(out) is written from \(status.title(access)), and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader"
             )
         }
-        source.noteBackup(until: began, in: status)
+        source.reportBackupTime(until: began, in: status)
         printNow(
             "\(out) is \(needsLeaders ? "complete" : "written"): \(counted(status.shardNames.count, "shard")) of \(status.title(access))")
     }
 
-    private func fill(_ directory: String, _ status: ClusterStatus) throws {
+    private func writeBackup(_ directory: String, _ status: ClusterStatus) throws {
         let takenAt = Date().formatted(.iso8601)
         let clusterFile = try SavedClusterFile.fetch(status, source)
         let (copies, users): Copies = try copy(status, in: directory) { "\(directory)/\($0).sqlite" }
@@ -102,10 +102,12 @@ package struct ClusterBackup {
         let copies = try shards.take(needsLeaders: needsLeaders)
         defer { for name in status.shardNames { try? environment.fileSystem.delete(path(name) + ".part") } }
         for name in status.shardNames {
-            try failing { try BackupTable(path: path(name) + ".part", environment: environment).eraseDeletedValues(keepingSessions: false) }
+            try mapToExitFailure {
+                try BackupTable(path: path(name) + ".part", environment: environment).eraseDeletedValues(keepingSessions: false)
+            }
         }
-        let users = try failing { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
-        if out.hasSuffix(".sqlite") { try failing { try users?.write(intoFile: out + ".part") } }
+        let users = try mapToExitFailure { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
+        if out.hasSuffix(".sqlite") { try mapToExitFailure { try users?.write(intoFile: out + ".part") } }
         do throws(StorageError) {
             for name in status.shardNames {
                 try environment.fileSystem.sync(path(name) + ".part")

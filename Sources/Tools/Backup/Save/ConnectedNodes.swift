@@ -20,64 +20,66 @@ final class ConnectedNodes: BackupSource {
     /// When a request to each node last timed out.
     private var timedOutAt: [String: Int64] = [:]
     /// Connections with no replies outstanding.
-    private var idle: [String: [NodeClient]] = [:]
+    private var idleConnections: [String: [NodeClient]] = [:]
     private(set) var connectionCount: Int = 0
 
     /// The nodes in the last status, as fallbacks if the endpoint fails.
-    private var others: [String] = []
+    private var fallbackAddresses: [String] = []
     /// The cluster identity last seen at each address. Only at these addresses and the endpoint may the identity change, as after a
     /// restore.
-    private var confirmed: [String: ClusterIdentity] = [:]
+    private var identityByAddress: [String: ClusterIdentity] = [:]
     /// The cluster's identity in the last status. Each new connection must lead to this cluster.
     private var identity: ClusterIdentity?
 
     /// The node name that a status last showed for each address.
-    private var names: [String: String] = [:]
+    private var nodeNameByAddress: [String: String] = [:]
 
     /// How far the nodes' clocks are ahead of this machine's.
-    private var clockOffset: Int64 = 0
+    private var clockOffsetMilliseconds: Int64 = 0
 
     /// Whether the last status failed because a node refused the certificate or the login, and no other node returned one.
-    private(set) var isRefused: Bool = false
+    private(set) var isAccessDenied: Bool = false
 
     init(_ access: NodeAccess) { (self.access, endpoint) = (access, access.endpoint) }
 
-    func use(_ next: NodeAccess) {
+    func setCredentials(_ next: NodeAccess) {
         access = next.at(access.endpoint)
-        idle = [:]
+        idleConnections = [:]
     }
 
     var milliseconds: Int64 { Int64(DispatchTime.now().uptimeNanoseconds / 1_000_000) }
 
     /// The time by the nodes' clocks, which stamp the entries.
-    var wallMilliseconds: UInt64 { UInt64(clamping: Self.ownClock + clockOffset) }
+    var wallMilliseconds: UInt64 { UInt64(clamping: Self.localWallMilliseconds + clockOffsetMilliseconds) }
 
-    private static var ownClock: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
+    private static var localWallMilliseconds: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 
-    /// Sets `clockOffset` to the median, so that a single wrong clock is outvoted. A node's offset is 0 if the time that it reported lies
+    /// Sets `clockOffsetMilliseconds` to the median, so that a single wrong clock is outvoted. A node's offset is 0 if the time that it reported lies
     /// between `asked` and now.
     private func updateClockOffset(of status: ClusterStatus, asked: Int64) {
-        let now = Self.ownClock
+        let now = Self.localWallMilliseconds
         let offsets: [Int64] = status.nodes.compactMap { $0.status?.clockMilliseconds }.map { Int64(clamping: $0) }.map {
             $0 - min(max($0, asked), now)
         }
-        clockOffset = (offsets + (offsets.count.isMultiple(of: 2) ? [0] : [])).sorted()[offsets.count / 2]
+        clockOffsetMilliseconds = (offsets + (offsets.count.isMultiple(of: 2) ? [0] : [])).sorted()[offsets.count / 2]
     }
 
-    func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork { BackupWork(work) { Thread.detachNewThread($0) } }
+    func start(_ work: @escaping @Sendable () throws -> Void) -> BackgroundBackupTask {
+        BackgroundBackupTask(work) { Thread.detachNewThread($0) }
+    }
 
     func status() throws -> ClusterStatus {
-        let asked = Self.ownClock
+        let asked = Self.localWallMilliseconds
         let status: ClusterStatus
-        isRefused = false
+        isAccessDenied = false
         do { status = try gather(from: access.endpoint) } catch {
             var found: (node: String, status: ClusterStatus)?
-            for node in [endpoint] + others.filter({ $0 != endpoint }) where found == nil && node != access.endpoint {
+            for node in [endpoint] + fallbackAddresses.filter({ $0 != endpoint }) where found == nil && node != access.endpoint {
                 found = (try? gather(from: node)).map { (node, $0) }
             }
             // Try addresses from earlier statuses too: the last status may have come from a second cluster, which has since stopped.
-            for node in confirmed.keys.sorted() where found == nil && node != endpoint && !others.contains(node) {
-                if let former = try? gather(from: node), confirmed[node]?.mayBeSameCluster(as: ClusterIdentity(former)) == true {
+            for node in identityByAddress.keys.sorted() where found == nil && node != endpoint && !fallbackAddresses.contains(node) {
+                if let former = try? gather(from: node), identityByAddress[node]?.mayBeSameCluster(as: ClusterIdentity(former)) == true {
                     found = (node, former)
                 }
             }
@@ -85,26 +87,26 @@ final class ConnectedNodes: BackupSource {
             access = access.at(found.node)
             status = found.status
         }
-        isRefused = false
-        try status.withMap.requireSingleCluster()
+        isAccessDenied = false
+        try status.includingMapAsShard.requireSingleCluster()
         identity = ClusterIdentity(status)
-        for node in status.nodes { names[node.client] = node.name }
-        for node in status.nodes where node.status != nil && node.via == nil { confirmed[node.client] = identity }
+        for node in status.nodes { nodeNameByAddress[node.client] = node.name }
+        for node in status.nodes where node.status != nil && node.via == nil { identityByAddress[node.client] = identity }
         updateClockOffset(of: status, asked: asked)
-        others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
+        fallbackAddresses = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
         // Use no fallbacks if the advertised address leads to another node: a cluster restored from this one may be running there.
-        if access.routes.entry?.advertised == .otherNode { others = [] }
+        if access.routes.entry?.advertised == .otherNode { fallbackAddresses = [] }
         return status
     }
 
     private func gather(from node: String) throws(ExitFailure) -> ClusterStatus {
         // Releases are checked only at the first contact, so that an old node that starts later does not end a continuous backup.
         let status = try ClusterStatus.gather(from: access.at(node), allowsOldReleases: identity != nil) {
-            if $0.isAccessDenied { isRefused = true }
+            if $0.isAccessDenied { isAccessDenied = true }
         }
         guard let identity else { return status }
         guard identity.name == status.cluster,
-            node == endpoint || confirmed[node] != nil || identity.mayBeSameCluster(as: ClusterIdentity(status))
+            node == endpoint || identityByAddress[node] != nil || identity.mayBeSameCluster(as: ClusterIdentity(status))
         else {
             throw .unavailable("\(node) leads to another cluster now, named \(status.cluster)")
         }
@@ -112,7 +114,7 @@ final class ConnectedNodes: BackupSource {
     }
 
     /// Tells the cluster up to what time a backup has all writes. Only the status uses this, so failures are ignored.
-    func noteBackup(until time: UInt64, in status: ClusterStatus) {
+    func reportBackupTime(until time: UInt64, in status: ClusterStatus) {
         for node in status.backupClockCandidates.prefix(2) {
             let words = ["SNAPSHOT", "SAVED", String(max(wallMilliseconds, time) - time)]
             if case .success? = try? ask(node.client, words, seconds: 2, meanwhile: {}) { return }
@@ -131,7 +133,7 @@ final class ConnectedNodes: BackupSource {
             if let time = timedOutAt[node], milliseconds < time + Self.skipAfterTimeoutMilliseconds {
                 return QueryError("it has not answered a moment ago")
             }
-            let kept = idle[node]?.popLast()
+            let kept = idleConnections[node]?.popLast()
             var hasAnswered = kept != nil
             var waitingSince = milliseconds
             do {
@@ -141,12 +143,12 @@ final class ConnectedNodes: BackupSource {
                     (hasAnswered, waitingSince) = (true, milliseconds)
                 }
                 // After a refusal, replies may still be outstanding. The next request would mistake one of them for its own.
-                if requests.inFlightCount == 0 { idle[node, default: []].append(client) }
+                if requests.inFlightCount == 0 { idleConnections[node, default: []].append(client) }
                 return refusal
             } catch let error as QueryError {
-                if !error.isAnswer, milliseconds > waitingSince + 1_000 { timedOutAt[node] = milliseconds }
+                if !error.serverReplied, milliseconds > waitingSince + 1_000 { timedOutAt[node] = milliseconds }
                 // Retry: the node may have closed a working connection, and all of a backup's requests can be repeated.
-                guard hasAnswered, error.kind != .silence else { return error }
+                guard hasAnswered, error.kind != .timeout else { return error }
                 requests.rewind()
             }
         }
@@ -160,7 +162,7 @@ final class ConnectedNodes: BackupSource {
             for words in requests.takeRequestsToSend() { try client.request(words, timeoutSeconds: min(seconds, 30)) }
             let result = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
             // A connection opened before the cluster got its password is not logged in.
-            if case .failure(let error) = result, !error.isAnswer || error.code == .noauth { throw error }
+            if case .failure(let error) = result, !error.serverReplied || error.code == .noauth { throw error }
             requests.recordAnswer()
             switch result {
             case .success(let reply): try take(reply)
@@ -171,7 +173,7 @@ final class ConnectedNodes: BackupSource {
     }
 
     private func connect(to address: String, seconds: Int) throws(QueryError) -> NodeClient {
-        guard let name = names[address] else { throw QueryError("no node of the cluster has the address \(address)") }
+        guard let name = nodeNameByAddress[address] else { throw QueryError("no node of the cluster has the address \(address)") }
         let connection = try access.connect(to: name, at: Address(client: address), replyBytesMax: Self.replyBytesMax, seconds: seconds)
         try identity?.check(connection.status, at: address)
         connectionCount += 1
@@ -183,7 +185,7 @@ final class ConnectedNodes: BackupSource {
         while true {
             let isLast: Bool = .now() >= deadline
             let result = Result<Reply, QueryError> { () throws(QueryError) in try client.answer(by: .now() + .seconds(1)) }
-            guard case .failure(let error) = result, error.kind == .silence, !isLast else { return result }
+            guard case .failure(let error) = result, error.kind == .timeout, !isLast else { return result }
             try meanwhile()
         }
     }

@@ -14,21 +14,21 @@ package final class ContinuousBackup {
     /// Reads the certificate and the password from their files again.
     private let readAccess: () throws -> NodeAccess
     private let out: String
-    private let keptMilliseconds: UInt64
+    private let retentionMilliseconds: UInt64
     private let source: ConnectedNodes
     private var current: LogFollower?
     private var progress: LogFollower.Progress = .current
     /// Why the last attempt failed. Kept so that the same message is not printed every second.
-    private var blocker: String?
-    /// When to next tell the cluster how far the backup reaches. This and `retriesAt` use the monotonic clock, since wall clocks may go
+    private var lastWaitReason: String?
+    /// When to next tell the cluster how far the backup reaches. This and `nextRollOverAttemptAt` use the monotonic clock, since wall clocks may go
     /// back.
     private var nextBackupNoticeAt: Int64 = 0
     /// No new generation starts before this time, unless the current one ends.
-    private var retriesAt: Int64 = 0
+    private var nextRollOverAttemptAt: Int64 = 0
     /// Damaged generations, which don't count as replacements for older ones.
-    private var damaged: Set<String> = []
+    private var damagedGenerations: Set<String> = []
     /// Generations already reported as kept beyond `--keep`.
-    private var announced: Set<String> = []
+    private var reportedOverdueGenerations: Set<String> = []
     private var hasWarnedOfFutureStart: Bool = false
     /// When the cluster began to refuse the certificate or the login.
     private var refusedSince: Int64?
@@ -44,20 +44,20 @@ package final class ContinuousBackup {
     /// How many rounds a new generation gets to catch up. If none succeeds, the generation starts over.
     private static let firstRoundsMax: Int = 30
 
-    package init(out: String, keptSeconds: Int, access readAccess: @escaping () throws -> NodeAccess) throws {
+    package init(out: String, retentionSeconds: Int, access readAccess: @escaping () throws -> NodeAccess) throws {
         self.readAccess = readAccess
         self.out = out
         access = try readAccess()
-        keptMilliseconds = UInt64(keptSeconds) * 1000
+        retentionMilliseconds = UInt64(retentionSeconds) * 1000
         source = ConnectedNodes(access)
     }
 
     /// Runs until an error occurs that waiting can't fix.
     package func run() throws {
         let status = try source.status()
-        let names = try failing { try FileLookup.names(in: out) }
+        let names = try mapToExitFailure { try FileLookup.names(in: out) }
         if let other = names.first(where: {
-            !["LOCK", "lost+found", FollowManifest.deletingFolderName].contains($0) && !FollowManifest.isGeneration($0)
+            !["LOCK", "lost+found", GenerationManifest.deletingFolderName].contains($0) && !GenerationManifest.isGeneration($0)
                 && !MacMetadata.matches($0)
         }) {
             throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
@@ -66,7 +66,7 @@ package final class ContinuousBackup {
             let lock = try NodeDirectoryLock(directory: out)
             defer { lock.release() }
             printNow("using \(status.title(access))")
-            DataPermissions.restrict(names.filter(FollowManifest.isGeneration), in: out).map(printWarning)
+            DataPermissions.restrict(names.filter(GenerationManifest.isGeneration), in: out).map(printWarning)
             try resume(status)
             // Delete old generations before writing anything, since they may be what filled the disk.
             try deleteOldGenerations()
@@ -81,56 +81,56 @@ package final class ContinuousBackup {
     }
 
     private func resume(_ status: ClusterStatus) throws {
-        guard let (directory, manifest) = try FollowManifest.all(in: out).last else { return }
+        guard let (directory, manifest) = try GenerationManifest.all(in: out).last else { return }
         guard manifest.cluster == status.cluster else {
             throw ExitFailure.configuration(
                 "\(out) follows cluster \(manifest.cluster), and this is \(status.cluster): name another directory")
         }
         guard manifest.isAbandoned != true else { return }
         current = follower(manifest, in: directory, status)
-        guard !endIfDamaged() else { return }
+        guard !endGenerationIfDamaged() else { return }
         printNow("\(directory) reaches from \(TimeText.of(manifest.since)) to \(TimeText.of(manifest.until)), and goes on")
     }
 
     private func step() throws {
         do {
-            try advance()
+            try runRound()
             if let current {
-                if needsSuccessor(current), source.milliseconds >= retriesAt, progress == .current { try rollOver() }
+                if needsSuccessor(current), source.milliseconds >= nextRollOverAttemptAt, progress == .current { try rollOver() }
             } else {
                 try beginGeneration()
             }
             refusedSince = nil
-            guard let current, progress == .current else { return renewAccess() }
-            report(nil)
+            guard let current, progress == .current else { return reloadCredentials() }
+            reportWaitReason(nil)
             warnIfStartsInFuture(current)
-            guard source.milliseconds >= nextBackupNoticeAt, !endIfDamaged() else { return }
+            guard source.milliseconds >= nextBackupNoticeAt, !endGenerationIfDamaged() else { return }
             nextBackupNoticeAt = source.milliseconds + Self.backupNoticeMilliseconds
-            source.noteBackup(until: current.manifest.until, in: current.status)
+            source.reportBackupTime(until: current.manifest.until, in: current.status)
             try deleteOldGenerations()
         } catch let error as ExitFailure where error.isUnavailable {
-            report("\(error)")
-            renewAccess()
-            try endIfRefusedForLong(error)
+            reportWaitReason("\(error)")
+            reloadCredentials()
+            try failIfAccessStaysDenied(error)
         } catch let error as StorageError where error.kind == .busy {
-            report("\(error)")
+            reportWaitReason("\(error)")
         }
     }
 
     /// Reloads the credentials. Keeps the previous ones if a file can't be read, since it may be half written, or if the password has
     /// become empty, as a pipe is on a second read.
-    private func renewAccess() {
+    private func reloadCredentials() {
         guard let next = try? readAccess(), next.password?.isEmpty == access.password?.isEmpty,
             next.password != access.password || next.certificate != access.certificate
         else { return }
         printNow("has read a new \(next.password == access.password ? "certificate" : "password")")
         access = next
-        source.use(next)
+        source.setCredentials(next)
         refusedSince = nil
     }
 
-    private func endIfRefusedForLong(_ error: ExitFailure) throws(ExitFailure) {
-        refusedSince = source.isRefused ? refusedSince ?? source.milliseconds : nil
+    private func failIfAccessStaysDenied(_ error: ExitFailure) throws(ExitFailure) {
+        refusedSince = source.isAccessDenied ? refusedSince ?? source.milliseconds : nil
         guard let refusedSince, source.milliseconds > refusedSince + Self.refusalMillisecondsMax else { return }
         throw .configuration("the backup ends, since the cluster has refused it for a minute: \(error)")
     }
@@ -139,7 +139,7 @@ package final class ContinuousBackup {
     /// A generation of release 0.3.0 is replaced too, since it can't be copied safely while it grows.
     private func needsSuccessor(_ generation: LogFollower) -> Bool {
         let manifest = generation.manifest
-        return manifest.round == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
+        return manifest.round == nil || source.wallMilliseconds >= manifest.since + retentionMilliseconds
             || generation.logByteCount > max(Self.generationLogBytesMin, manifest.shards.reduce(0) { $0 + ($1.bytes ?? 0) })
     }
 
@@ -153,30 +153,30 @@ package final class ContinuousBackup {
                 + "if the clocks are right now, follow into a new directory")
     }
 
-    private func advance() throws {
+    private func runRound() throws {
         guard let follower = current else { return }
         progress = try follower.round()
         switch progress {
         case .current: break
-        case .waiting(let reason): report(reason)
+        case .waiting(let reason): reportWaitReason(reason)
         case .broken(let reason):
             printNow("\(follower.directory) ends at \(TimeText.of(follower.manifest.until)): \(reason)")
             current = nil
         }
     }
 
-    private func endIfDamaged() -> Bool {
+    private func endGenerationIfDamaged() -> Bool {
         guard let follower = current, let damage = follower.damage() else { return false }
         printNow("\(follower.directory) can't be restored, and another generation begins: \(damage)")
-        damaged.insert(follower.directory)
+        damagedGenerations.insert(follower.directory)
         current = nil
         return true
     }
 
-    private func report(_ new: String?) {
-        guard new != blocker else { return }
+    private func reportWaitReason(_ new: String?) {
+        guard new != lastWaitReason else { return }
         printNow(new.map { "the backup is waiting: \($0)" } ?? "the backup has caught up")
-        blocker = new
+        lastWaitReason = new
     }
 
     /// Starts a new generation, or else continues the current one: a disk too small for two generations may still fit the log of one.
@@ -185,7 +185,7 @@ package final class ContinuousBackup {
             try deleteOldGenerations()
             guard let current else { throw error }
             printNow("\(current.directory) goes on, since no other generation can begin: \(error)")
-            retriesAt = source.milliseconds + Self.retryMilliseconds
+            nextRollOverAttemptAt = source.milliseconds + Self.retryMilliseconds
         }
     }
 
@@ -193,17 +193,17 @@ package final class ContinuousBackup {
     private func beginGeneration() throws {
         try deleteOldGenerations()
         let status = try source.status()
-        if let shard = status.shardNames.first(where: { status.leader(of: $0) == nil && !status.hasNotBegun($0) }) {
+        if let shard = status.shardNames.first(where: { status.leader(of: $0) == nil && !status.hasNotBootstrapped($0) }) {
             throw ExitFailure.unavailable("\(shard) has no leader")
         }
         let directory = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
         try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(directory)
         let next = follower(nil, in: directory, status)
-        try next.copySnapshots(askingFirst: access.endpoint, meanwhile: advance)
+        try next.copySnapshots(askingFirst: access.endpoint, meanwhile: runRound)
         for _ in 0..<Self.firstRoundsMax {
             let first = try next.round()
             if case .broken(let reason) = first { throw ExitFailure.unavailable(reason) }
-            try advance()
+            try runRound()
             guard first != .current else {
                 current = next
                 progress = .current
@@ -214,19 +214,19 @@ package final class ContinuousBackup {
         throw ExitFailure.unavailable("not every shard's log can be fetched")
     }
 
-    private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
+    private func follower(_ manifest: GenerationManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
         var known: (state: [String], cluster: ClusterDescription)?
         var text: String?
-        let watch = ListingWatch(directory)
+        let watch = DirectoryListingWatcher(directory)
         if watch == nil { printNow("inotify can't watch \(directory), so its newest files may grow while you copy them") }
         let copyCount = { watch?.count() ?? 0 }
         let follower = LogFollower(manifest, in: directory, source, status, environment: .onRealFileSystem(), copyCount: copyCount) {
             [source] status, followed in
-            let state = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
+            let state = status.shardsOfNewestMap.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
             if let known, known.state == state { return known.cluster }
             switch try SavedClusterFile.fetch(status, source) {
             case .success(let file):
-                guard file.cluster.hasLines(of: followed) else { return file.cluster }
+                guard file.cluster.listsShards(of: followed) else { return file.cluster }
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
                 known = (state, file.cluster)
                 text = SavedClusterFile.text(of: file)
@@ -237,7 +237,7 @@ package final class ContinuousBackup {
             }
         }
         var download = UsersDownload(source, scratchPath: "\(directory)/\(ClusterDescription.mapName).part")
-        follower.complete = { manifest, status in
+        follower.completeManifest = { manifest, status in
             manifest.clusterFile = text
             do { try download.catchUp(with: status) } catch let error as ExitFailure where error.isUnavailable {
                 return "goes on without the last changes of users: \(error)"
@@ -252,35 +252,35 @@ package final class ContinuousBackup {
 
     /// Deletes unfinished and expired generations. A generation expires `--keep` after a later one that continues it has taken over.
     private func deleteOldGenerations() throws {
-        let all = try FollowManifest.all(in: out, running: current)
+        let all = try GenerationManifest.all(in: out, running: current)
         let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
-        let doomed = "\(out)/\(FollowManifest.deletingFolderName)"
+        let doomed = "\(out)/\(GenerationManifest.deletingFolderName)"
         try? FileManager.default.removeItem(atPath: doomed)
-        for path in FollowManifest.generations(in: out) where path != current?.directory {
+        for path in GenerationManifest.generations(in: out) where path != current?.directory {
             if let index = all.firstIndex(where: { $0.directory == path }) {
                 let own = all[index].manifest
                 let later = all[(index + 1)...].lazy.filter {
-                    !self.damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
+                    !self.damagedGenerations.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
                 }
                 // Require the two generations to overlap. During a gap, the nodes could have restarted from older files without leaving a
                 // trace in their logs.
                 guard
                     let next = later.first(where: {
-                        $0.manifest.continues(own) && ($0.manifest.since <= own.until || damaged.contains(path))
+                        $0.manifest.continues(own) && ($0.manifest.since <= own.until || damagedGenerations.contains(path))
                     })?.manifest
                 else {
-                    if let current, current.manifest.since < current.manifest.until, announced.insert(path).inserted {
+                    if let current, current.manifest.since < current.manifest.until, reportedOverdueGenerations.insert(path).inserted {
                         printNow("\(path) stays beyond --keep: no generation continues it, so it may be the only copy of its keys")
                     }
                     continue
                 }
-                let due = max(own.until, next.since) + keptMilliseconds
+                let due = max(own.until, next.since) + retentionMilliseconds
                 guard due < source.wallMilliseconds else { continue }
                 if source.wallMilliseconds < due + Self.readLockMillisecondsMax, GenerationReadLock.isHeld(path) { return }
             }
             // Rename first, so that a reader sees the whole generation or none of it.
             guard rename(path, doomed) == 0 else { continue }
-            if unlink("\(doomed)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
+            if unlink("\(doomed)/\(GenerationManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
             try? FileManager.default.removeItem(atPath: doomed)
         }
     }

@@ -9,7 +9,7 @@ import DecreeStorage
 /// Fetches one shard's chosen entries into a `BackupLog`. All replicas have the same chosen entries, so any of them can continue the
 /// download.
 final class LogDownload {
-    private static let answerSeconds: Int = 10
+    private static let replyTimeoutSeconds: Int = 10
     /// How long to keep retrying the nodes. It is longer than an election takes.
     private static let retryMilliseconds: Int64 = 15_000
 
@@ -19,7 +19,7 @@ final class LogDownload {
     /// The nodes with a replica. The first is asked first, and keeps its log for this backup.
     private var nodes: [String]
     /// The reason for each node's last failure.
-    private var reasons: [String: String] = [:]
+    private var failureReasons: [String: String] = [:]
 
     init(_ shard: String, into log: BackupLog, from nodes: [String], _ source: any BackupSource) {
         self.shard = shard
@@ -29,15 +29,15 @@ final class LogDownload {
     }
 
     /// Replaces the nodes. The current first node stays first, if it is among `hosts`.
-    func use(_ hosts: [String]) {
+    func setNodes(_ hosts: [String]) {
         nodes = hosts.filter { $0 == nodes.first } + hosts.filter { $0 != nodes.first }
-        reasons = [:]
+        failureReasons = [:]
     }
 
     /// Whether a node reported that it has already compacted the next entry that this download needs.
     var isCompacted: Bool { hasCompacted(through: log.lastSlot.next) }
 
-    func hasCompacted(through slot: Slot) -> Bool { reasons.values.contains { $0.contains("does not have slot \(slot) ") } }
+    func hasCompacted(through slot: Slot) -> Bool { failureReasons.values.contains { $0.contains("does not have slot \(slot) ") } }
 
     /// The chosen entry at `slot`. Nil if no node returns it.
     func chosenEntry(at slot: Slot) throws -> Entry? {
@@ -49,7 +49,7 @@ final class LogDownload {
     }
 
     /// Fetches the new entries from the first node that answers. If none does, a later call catches up.
-    func keepUp() throws {
+    func fetchNewEntries() throws {
         for _ in nodes.indices {
             if try fetchAvailable(from: nodes[0]) { return }
             nodes.append(nodes.removeFirst())
@@ -78,7 +78,7 @@ final class LogDownload {
                 + "were compacted meanwhile")
     }
 
-    var problems: String { nodes.compactMap { node in reasons[node].map { "\(node): \($0)" } }.joined(separator: "; ") }
+    var problems: String { nodes.compactMap { node in failureReasons[node].map { "\(node): \($0)" } }.joined(separator: "; ") }
 
     /// Tries the nodes in turn until `attempt` returns true, or the time runs out.
     private func retrying(_ nodes: [String], for milliseconds: Int64, _ attempt: (String) throws -> Bool) throws -> Bool {
@@ -96,23 +96,23 @@ final class LogDownload {
         repeat {
             guard let reply = try ask(node, ["READ", shard, String(log.lastSlot.next.rawValue)]) else { return false }
             guard case .bulk(let bytes) = reply, let available = try log.append(logReadReply: bytes) else {
-                reasons[node] = "the answer is not a page of a log that this decree knows"
+                failureReasons[node] = "the answer is not a page of a log that this decree knows"
                 return false
             }
             goal = min(goal, available)
         } while log.lastSlot < goal
-        reasons[node] = "its log ends at slot \(goal)"
+        failureReasons[node] = "its log ends at slot \(goal)"
         return true
     }
 
     private func ask(_ node: String, _ words: [String]) throws -> Reply? {
-        switch try source.ask(node, ["LOG"] + words, seconds: Self.answerSeconds, meanwhile: {}) {
+        switch try source.ask(node, ["LOG"] + words, seconds: Self.replyTimeoutSeconds, meanwhile: {}) {
         case .success(let reply): return reply
         case .failure(let error):
             if error.code == .noperm {
                 throw ExitFailure.configuration("\(node): \(error); a backup of several shards needs a user with +decree|log")
             }
-            reasons[node] = "\(error)"
+            failureReasons[node] = "\(error)"
             return nil
         }
     }

@@ -19,42 +19,42 @@ package final class LogFollower {
 
     /// Returns the description of the cluster with this status, or nil if it is not available yet. A description that lacks any of the
     /// `followed` shards belongs to another cluster.
-    package typealias Describe = (ClusterStatus, _ followed: [String]) throws -> ClusterDescription?
+    package typealias ClusterDescriptionProvider = (ClusterStatus, _ followed: [String]) throws -> ClusterDescription?
 
     package let directory: String
     /// The manifest as of the last round. It is on disk once `since` is set.
-    package private(set) var manifest: FollowManifest
+    package private(set) var manifest: GenerationManifest
     package private(set) var status: ClusterStatus
     /// Adds to a round's manifest what no shard's log holds: the cluster file and the users. Returns why it can't yet, or nil.
-    var complete: (inout FollowManifest, ClusterStatus) throws -> String? = { _, _ in nil }
+    var completeManifest: (inout GenerationManifest, ClusterStatus) throws -> String? = { _, _ in nil }
     /// The manifest on disk.
-    package private(set) var written: FollowManifest?
-    /// The last result of `complete`. Kept so that the same message is not printed every second.
-    private var reported: String?
+    package private(set) var writtenManifest: GenerationManifest?
+    /// The last result of `completeManifest`. Kept so that the same message is not printed every second.
+    private var lastReportedBlocker: String?
     private let source: any BackupSource
     private let environment: StorageEnvironment
-    private let describe: Describe
+    private let describeCluster: ClusterDescriptionProvider
     private let copyCount: () -> Int
     private var rounds: RoundFiles
     private var logs: [String: LogDownload] = [:]
     /// The logs of removed shards. They stay open, since reopening one would list the directory, which looks like the start of a copy.
-    private var endedLogs: [String: BackupLog] = [:]
+    private var removedShardLogs: [String: BackupLog] = [:]
     /// For each shard, the source's `connectionCount` when the nodes' log last matched this generation's.
-    private var comparedAt: [String: Int] = [:]
+    private var connectionCountAtLastMatch: [String: Int] = [:]
 
     /// Continues `manifest`, or starts a generation in an empty directory. `copyCount` increases when a copy of the directory starts.
     package init(
-        _ manifest: FollowManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus,
+        _ manifest: GenerationManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus,
         environment: StorageEnvironment,
-        copyCount: @escaping () -> Int = { 0 }, describe: @escaping Describe
+        copyCount: @escaping () -> Int = { 0 }, describeCluster: @escaping ClusterDescriptionProvider
     ) {
-        self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text, round: 0)
-        written = manifest
+        self.manifest = manifest ?? GenerationManifest(cluster: status.cluster, version: Version.text, round: 0)
+        writtenManifest = manifest
         self.directory = directory
         self.source = source
         self.status = status
         self.environment = environment
-        self.describe = describe
+        self.describeCluster = describeCluster
         self.copyCount = copyCount
         rounds = RoundFiles(in: directory, environment.fileSystem)
         for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
@@ -65,30 +65,30 @@ package final class LogFollower {
 
     /// Downloads each shard's snapshot. Call this before a new generation's first round. It calls `meanwhile` about once a second.
     package func copySnapshots(askingFirst endpoint: String, meanwhile: () throws -> Void) throws {
-        guard let cluster = try describe(status, []) else { throw ExitFailure.unavailable("no node gives the cluster file") }
+        guard let cluster = try describeCluster(status, []) else { throw ExitFailure.unavailable("no node gives the cluster file") }
         manifest.removed = cluster.removedShards.map(\.name)
-        var keptUpAt = source.milliseconds
-        func keepUp() throws {
-            guard source.milliseconds >= keptUpAt + 1_000 else { return }
-            for name in logs.keys.sorted() { try logs[name]?.keepUp() }
+        var lastFetchAt = source.milliseconds
+        func fetchNewEntries() throws {
+            guard source.milliseconds >= lastFetchAt + 1_000 else { return }
+            for name in logs.keys.sorted() { try logs[name]?.fetchNewEntries() }
             try meanwhile()
-            keptUpAt = source.milliseconds
+            lastFetchAt = source.milliseconds
         }
         for name in status.shardNames {
-            if status.hasNotBegun(name), cluster.shards.contains(where: { $0.name == name && ($0.source != nil || $0.isAdded) }) {
+            if status.hasNotBootstrapped(name), cluster.shards.contains(where: { $0.name == name && ($0.source != nil || $0.isAdded) }) {
                 add(name)
                 continue
             }
-            var shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
-            let path = FollowManifest.tablePath(of: name, in: directory)
+            var shard = GenerationManifest.Shard(name: name, genesis: status.geneses(of: name).first)
+            let path = GenerationManifest.tablePath(of: name, in: directory)
             let download = SnapshotDownload(name, of: status, askingFirst: endpoint, to: path + ".part", source, environment) {
                 shard.slot = $0.slot.rawValue
                 shard.end = $0.slot.rawValue
                 self.follow(shard, at: $0.node)
             }
-            _ = try download.run(meanwhile: keepUp)
+            _ = try download.run(meanwhile: fetchNewEntries)
             let table = BackupTable(path: path + ".part", environment: environment)
-            try source.start { try table.eraseDeletedValues(keepingSessions: true) }.wait(meanwhile: keepUp)
+            try source.start { try table.eraseDeletedValues(keepingSessions: true) }.wait(meanwhile: fetchNewEntries)
             let (byteCount, hash): (UInt64, UInt64) = try table.measure()
             try environment.fileSystem.sync(path + ".part")
             try environment.fileSystem.rename(path + ".part", to: path)
@@ -100,21 +100,21 @@ package final class LogFollower {
 
     /// Follows a shard from its first slot, without a snapshot.
     private func add(_ name: String) {
-        manifest.shards.append(FollowManifest.Shard(name: name))
-        follow(FollowManifest.Shard(name: name), at: nil)
+        manifest.shards.append(GenerationManifest.Shard(name: name))
+        follow(GenerationManifest.Shard(name: name), at: nil)
     }
 
     /// Whether the shard has not started yet. Such a shard has acknowledged nothing, so a round need not wait for it.
-    private func isWaitingToBegin(_ shard: FollowManifest.Shard) -> Bool {
-        shard.genesis == nil && shard.end == 0 && status.hasNotBegun(shard.name)
+    private func isWaitingToBegin(_ shard: GenerationManifest.Shard) -> Bool {
+        shard.genesis == nil && shard.end == 0 && status.hasNotBootstrapped(shard.name)
     }
 
     /// Why a restore could not use the files, or nil. Checks only the snapshots' sizes, and the logs' first and last entries.
     func damage() -> String? {
         if let missing = manifest.missingSnapshot(in: directory, environment.fileSystem) { return missing }
         for shard in manifest.shards {
-            let log = logs[shard.name]?.log ?? endedLogs[shard.name] ?? manifest.log(of: shard, in: directory, environment)
-            if logs[shard.name] == nil { endedLogs[shard.name] = log }
+            let log = logs[shard.name]?.log ?? removedShardLogs[shard.name] ?? manifest.log(of: shard, in: directory, environment)
+            if logs[shard.name] == nil { removedShardLogs[shard.name] = log }
             do throws(StorageError) {
                 try log.checkFirstAndLastEntry()
             } catch {
@@ -124,7 +124,7 @@ package final class LogFollower {
         return nil
     }
 
-    private func follow(_ shard: FollowManifest.Shard, at node: String?) {
+    private func follow(_ shard: GenerationManifest.Shard, at node: String?) {
         let hosts = status.hosts(of: shard.name)
         logs[shard.name] = LogDownload(
             shard.name, into: manifest.log(of: shard, in: directory, environment, copyCount: copyCount),
@@ -149,18 +149,18 @@ package final class LogFollower {
         for shard in manifest.shards where status.geneses(of: shard.name).contains(where: { $0 != shard.genesis ?? $0 }) {
             return .broken("\(shard.name) has been restored or recovered")
         }
-        for shard in written?.shards ?? [] {
+        for shard in writtenManifest?.shards ?? [] {
             guard let isLost = try hasLostLastEntry(of: shard) else { return .waiting("no node gives slot \(shard.end) of \(shard.name)") }
             guard isLost else { continue }
-            manifest = written ?? manifest
+            manifest = writtenManifest ?? manifest
             manifest.isAbandoned = true
             try save()
             return .broken("\(shard.name) runs from older files, without the entry that it had at slot \(shard.end)")
         }
         let followed = manifest.shards.map(\.name)
-        guard let cluster = try describe(status, followed) else { return .waiting("no node gives the cluster file") }
-        guard cluster.hasLines(of: followed) else { return .broken("the cluster has been restored into other shards") }
-        if let name = try acceptRemovals(of: cluster) { return .broken("\(name) was removed before its log had been fetched") }
+        guard let cluster = try describeCluster(status, followed) else { return .waiting("no node gives the cluster file") }
+        guard cluster.listsShards(of: followed) else { return .broken("the cluster has been restored into other shards") }
+        if let name = try recordRemovedShards(of: cluster) { return .broken("\(name) was removed before its log had been fetched") }
         let new = status.shardNames.filter { logs[$0] == nil && !manifest.removed.contains($0) }
         new.forEach(add)
         guard new.isEmpty, logs.keys.allSatisfy(asked.contains) else { return .waiting("the shards have changed") }
@@ -175,46 +175,46 @@ package final class LogFollower {
             manifest.shards[index].genesis = genesis
             try recordLogEnd(log, at: index)
         }
-        let blocker = try complete(&manifest, status)
+        let blocker = try completeManifest(&manifest, status)
         if progress == .current {
             if manifest.since == 0 { manifest.since = began }
             manifest.until = max(began, manifest.since)
         }
         if manifest.since > 0 { try save() }
-        if let blocker, blocker != reported { source.report(blocker) }
-        reported = blocker
+        if let blocker, blocker != lastReportedBlocker { source.report(blocker) }
+        lastReportedBlocker = blocker
         return progress
     }
 
     /// Whether the cluster lost the last entry that this generation has: nodes that run from older files choose different entries for the
     /// same slots. Nil if that is unknown, and new entries must not count until it is known.
-    private func hasLostLastEntry(of shard: FollowManifest.Shard) throws -> Bool? {
+    private func hasLostLastEntry(of shard: GenerationManifest.Shard) throws -> Bool? {
         if status.hasLost(slot: shard.end, of: shard.name) { return true }
         let end = Slot(shard.end)
         let connectionCount = source.connectionCount
-        guard shard.end > 0, comparedAt[shard.name] != connectionCount, status.shardNames.contains(shard.name),
+        guard shard.end > 0, connectionCountAtLastMatch[shard.name] != connectionCount, status.shardNames.contains(shard.name),
             let download = logs[shard.name]
         else { return false }
         if let chosen = try download.chosenEntry(at: end) {
             // Read errors are ignored here, since `damage` finds them.
             if let own = try? download.log.entry(at: end), own != chosen { return true }
-            let table = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), environment: environment)
+            let table = BackupTable(path: GenerationManifest.tablePath(of: shard.name, in: directory), environment: environment)
             if shard.end == shard.slot, let stamp = try? table.appliedPosition().stamp, stamp != chosen.stamp { return true }
         } else if !download.hasCompacted(through: end) {
             return download.log.lastSlot > end ? nil : false
         }
-        comparedAt[shard.name] = connectionCount
+        connectionCountAtLastMatch[shard.name] = connectionCount
         return false
     }
 
     private func save() throws {
-        guard manifest != written else { return }
+        guard manifest != writtenManifest else { return }
         if let former = manifest.round {
             manifest.round = former + 1
             try rounds.append(manifest, number: former + 1, copyCount: copyCount)
         }
-        if written == nil || manifest.round == nil { try manifest.write(in: directory, environment.fileSystem) }
-        written = manifest
+        if writtenManifest == nil || manifest.round == nil { try manifest.write(in: directory, environment.fileSystem) }
+        writtenManifest = manifest
     }
 
     /// Adds the entries fetched since the last round to the manifest.
@@ -229,9 +229,9 @@ package final class LogFollower {
     }
 
     private func fetch(_ download: LogDownload) throws -> Progress {
-        download.use(status.hosts(of: download.shard))
+        download.setNodes(status.hosts(of: download.shard))
         let end = try download.endSlot(askingFirst: status.hosts(of: download.shard).first, retries: false)
-        try download.keepUp()
+        try download.fetchNewEntries()
         if download.log.lastSlot < end ?? Slot(.max) { try download.fetchFromAll() }
         guard let end else { return .waiting("\(download.shard) has no leader") }
         guard download.log.lastSlot < end else { return .current }
@@ -241,13 +241,13 @@ package final class LogFollower {
     }
 
     /// Records the cluster's removed shards. Stops at one that may have had writes that this generation lacks, and returns its name.
-    private func acceptRemovals(of cluster: ClusterDescription) throws -> String? {
+    private func recordRemovedShards(of cluster: ClusterDescription) throws -> String? {
         for shard in cluster.removedShards where !manifest.removed.contains(shard.name) {
             var isEmptied = shard.isSplitCancelled
             if let index = manifest.shards.firstIndex(where: { $0.name == shard.name }), let log = logs[shard.name]?.log {
                 let own = manifest.shards[index]
-                let table = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), environment: environment)
-                let steps = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.keyTransfers())
+                let table = BackupTable(path: GenerationManifest.tablePath(of: own.name, in: directory), environment: environment)
+                let steps = try KeyMoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.keyTransfers())
                 isEmptied = isEmptied || steps.hasMerged
                 if isEmptied { try recordLogEnd(log, at: index) }
             }
@@ -269,7 +269,7 @@ extension ClusterStatus {
     }
 
     /// Whether the shard can't have chosen anything yet. A replica that has not bootstrapped does not vote.
-    func hasNotBegun(_ shard: String) -> Bool {
+    func hasNotBootstrapped(_ shard: String) -> Bool {
         let own = replicas(of: shard).map(\.replica)
         return own.allSatisfy { $0.genesis == nil } && 2 * own.count { $0.role == "unborn" } >= max(own.first?.nodes?.count ?? .max, 1)
     }
@@ -282,5 +282,5 @@ extension ClusterStatus {
 }
 
 extension ClusterDescription {
-    func hasLines(of names: [String]) -> Bool { Set((shards + removedShards).map(\.name)).isSuperset(of: names) }
+    func listsShards(of names: [String]) -> Bool { Set((shards + removedShards).map(\.name)).isSuperset(of: names) }
 }

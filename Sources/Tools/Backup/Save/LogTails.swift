@@ -6,13 +6,13 @@ package import DecreeStorage
 
 /// Fetches from a running cluster the entries that come after the logs of a backup or a node.
 package final class LogTails {
-    private static let keepUpMilliseconds: Int64 = 1_000
+    private static let fetchIntervalMilliseconds: Int64 = 1_000
 
     private let source: ConnectedNodes
     private let status: ClusterStatus
     private let directory: String
     private var downloads: [String: LogDownload] = [:]
-    private var keptUpAt: Int64
+    private var lastFetchAt: Int64
     /// Why a shard of the cluster has no tail, by shard name.
     package private(set) var problems: [String: String] = [:]
     package let title: String
@@ -23,8 +23,8 @@ package final class LogTails {
         status = try source.status()
         title = status.title(access)
         self.directory = directory
-        keptUpAt = source.milliseconds
-        for shard in status.shardNames where !status.hasNotBegun(shard) {
+        lastFetchAt = source.milliseconds
+        for shard in status.shardNames where !status.hasNotBootstrapped(shard) {
             guard let stretch = stretches.first(where: { $0.shard == shard }) else {
                 problems[shard] = "the source has no log of it"
                 continue
@@ -66,7 +66,7 @@ package final class LogTails {
         guard let last = try download.endSlot(askingFirst: nil, retries: true) else {
             throw ExitFailure.unavailable("no leader of \(shard) says where its log ends (\(download.problems))")
         }
-        if download.log.lastSlot < last { try download.keepUp() }
+        if download.log.lastSlot < last { try download.fetchNewEntries() }
         if download.log.lastSlot < last { try download.fetchFromAll() }
         guard download.log.lastSlot >= last || !download.isCompacted else {
             return dropTail(shard, "the nodes have dropped the entries after slot \(download.log.lastSlot)")
@@ -75,13 +75,15 @@ package final class LogTails {
     }
 
     /// Fetches new entries, which makes the nodes retain their logs. Call it often during long work: it acts at most once a second.
-    package func keepUp() throws {
-        guard source.milliseconds >= keptUpAt + Self.keepUpMilliseconds else { return }
-        for download in downloads.values { try download.keepUp() }
-        keptUpAt = source.milliseconds
+    package func fetchNewEntries() throws {
+        guard source.milliseconds >= lastFetchAt + Self.fetchIntervalMilliseconds else { return }
+        for download in downloads.values { try download.fetchNewEntries() }
+        lastFetchAt = source.milliseconds
     }
 
-    package func keepUp(during work: @escaping @Sendable () throws -> Void) throws { try source.start(work).wait(meanwhile: keepUp) }
+    package func fetchNewEntries(during work: @escaping @Sendable () throws -> Void) throws {
+        try source.start(work).wait(meanwhile: fetchNewEntries)
+    }
 
     package func stop(allBut shards: Set<String>) { downloads = downloads.filter { shards.contains($0.key) } }
 }

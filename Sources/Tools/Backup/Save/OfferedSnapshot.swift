@@ -10,8 +10,8 @@ import DecreeStorage
 /// If the node fails, the error is `unavailable`, and another node can be tried.
 struct OfferedSnapshot {
     /// The timeout for creating the snapshot. It is long, since a large table takes a while.
-    private static let makingSeconds: Int = 600
-    private static let readingSeconds: Int = 30
+    private static let snapshotTimeoutSeconds: Int = 600
+    private static let readTimeoutSeconds: Int = 30
     /// The most chunk reads in flight. Beyond that a replica answers `BUSY` (`SnapshotExchange.pendingBackupReadsMax`). They total 8 MiB,
     /// far below the node's limit on unread replies.
     private static let chunksInFlightMax: Int = 32
@@ -26,7 +26,7 @@ struct OfferedSnapshot {
     /// Asks the node to make the snapshot. Its table must hold the slots up to `chosen`.
     init(_ shard: String, at node: String, atLeast chosen: UInt64, _ source: any BackupSource, meanwhile: () throws -> Void) throws {
         let reply: Reply
-        switch try source.ask(node, ["SNAPSHOT", shard], seconds: Self.makingSeconds, meanwhile: meanwhile) {
+        switch try source.ask(node, ["SNAPSHOT", shard], seconds: Self.snapshotTimeoutSeconds, meanwhile: meanwhile) {
         case .success(let answer): reply = answer
         case .failure(let error): throw ExitFailure.unavailable("\(error)")
         }
@@ -52,7 +52,7 @@ struct OfferedSnapshot {
         var offset: UInt64 = 0
         try fileSystem.delete(path)
         try readChunks(meanwhile: meanwhile) { bytes in
-            guard offset.isMultiple(of: 8) else { throw Self.endsEarly }
+            guard offset.isMultiple(of: 8) else { throw Self.truncatedFailure }
             try fileSystem.write(bytes, to: path, at: offset)
             checksum.add(bytes)
             offset += UInt64(bytes.count)
@@ -65,10 +65,11 @@ struct OfferedSnapshot {
 
     /// Tells the node that its snapshot is damaged, so that it checks its own files.
     func reportDamage(meanwhile: () throws -> Void) throws {
-        _ = try source.ask(node, ["SNAPSHOT", "CHECK", shard, String(slot.rawValue)], seconds: Self.readingSeconds, meanwhile: meanwhile)
+        _ = try source.ask(
+            node, ["SNAPSHOT", "CHECK", shard, String(slot.rawValue)], seconds: Self.readTimeoutSeconds, meanwhile: meanwhile)
     }
 
-    private static let endsEarly = ExitFailure.unavailable("the snapshot ends early")
+    private static let truncatedFailure = ExitFailure.unavailable("the snapshot ends early")
 
     /// Passes all chunks to `take`, in order.
     private func readChunks(meanwhile: () throws -> Void, take: ([UInt8]) throws -> Void) throws {
@@ -82,16 +83,16 @@ struct OfferedSnapshot {
             let requests = RequestPipeline(count: Int((byteCount - start - 1) / step) + 1, inFlightMax: inFlightMax) {
                 ["SNAPSHOT", "READ", shard, String(slot.rawValue), String(start + UInt64($0) * step)]
             }
-            let failure: QueryError? = try source.ask(node, requests, seconds: Self.readingSeconds, meanwhile: meanwhile) { reply in
-                guard case .bulk(let bytes) = reply, !bytes.isEmpty else { throw Self.endsEarly }
-                if let chunkBytes, bytes.count != min(chunkBytes, byteCount - offset) { throw Self.endsEarly }
+            let failure: QueryError? = try source.ask(node, requests, seconds: Self.readTimeoutSeconds, meanwhile: meanwhile) { reply in
+                guard case .bulk(let bytes) = reply, !bytes.isEmpty else { throw Self.truncatedFailure }
+                if let chunkBytes, bytes.count != min(chunkBytes, byteCount - offset) { throw Self.truncatedFailure }
                 try take(bytes)
                 chunkBytes = chunkBytes ?? UInt64(bytes.count)
                 offset += UInt64(bytes.count)
                 progressedAt = source.milliseconds
             }
             guard let failure else { continue }
-            guard failure.code == .busy, source.milliseconds < progressedAt + 1_000 * Int64(Self.readingSeconds) else {
+            guard failure.code == .busy, source.milliseconds < progressedAt + 1_000 * Int64(Self.readTimeoutSeconds) else {
                 throw ExitFailure.unavailable("\(failure)")
             }
             // All backups of a shard share the replica's limit, so back off to leave more for the others.

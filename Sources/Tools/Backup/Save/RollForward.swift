@@ -25,18 +25,18 @@ package struct RollForward {
     package let cut: BackupCut
     private let shards: [Shard]
     /// The commits that the snapshots remember. Saved here, since the tables forget them as they roll forward.
-    private let remembered: [LoggedCommit]
+    private let snapshotCommits: [LoggedCommit]
 
     /// Finds the cut, and changes no file.
-    package init(_ shards: [Shard], moves: [MoveStep] = []) throws {
+    package init(_ shards: [Shard], moves: [MoveDependency] = []) throws {
         self.shards = shards
-        let remembered = try Self.rememberedCommits(of: shards)
-        self.remembered = remembered
+        let snapshotCommits = try Self.commitsInSnapshots(of: shards)
+        self.snapshotCommits = snapshotCommits
         let ranges = shards.map { ($0.name, $0.start.rawValue...$0.end.rawValue) }
-        cut = try BackupCut(within: Dictionary(ranges) { $1 }, moves: moves) { try Self.forEachCommit(of: shards, remembered, $0) }
+        cut = try BackupCut(within: Dictionary(ranges) { $1 }, moves: moves) { try Self.forEachCommit(of: shards, snapshotCommits, $0) }
     }
 
-    private static func rememberedCommits(of shards: [Shard]) throws(StorageError) -> [LoggedCommit] {
+    private static func commitsInSnapshots(of shards: [Shard]) throws(StorageError) -> [LoggedCommit] {
         var all: [LoggedCommit] = []
         for shard in shards {
             all += try shard.table.openTransactions().filter { $0.state == .committed }.map {
@@ -48,13 +48,14 @@ package struct RollForward {
 
     /// Moves the shards' ends later, so that the cut keeps everything before the command in the shards that have a part of it. The other
     /// shards' ends come from timestamps, and may be too early for that.
-    static func extending(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveStep]) throws -> [Shard] {
-        let remembered = try rememberedCommits(of: shards)
-        let needed: [String: UInt64] = try BackupCut.slotsNeeded(by: boundary.anchors.mapValues(\.rawValue), moves: moves) { body in
-            try forEachCommit(of: shards, remembered) { if $0.id != boundary.transaction { body($0) } }
+    static func extending(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveDependency]) throws -> [Shard] {
+        let snapshotCommits = try commitsInSnapshots(of: shards)
+        let needed: [String: UInt64] = try BackupCut.slotsNeeded(by: boundary.slotsBeforeCommand.mapValues(\.rawValue), moves: moves) {
+            body in
+            try forEachCommit(of: shards, snapshotCommits) { if $0.id != boundary.transaction { body($0) } }
         }
         return shards.map { shard in
-            let end = boundary.isFinal(in: shard.name) ? shard.end : max(shard.end, Slot(needed[shard.name] ?? 0))
+            let end = boundary.hasFixedEnd(in: shard.name) ? shard.end : max(shard.end, Slot(needed[shard.name] ?? 0))
             return Shard(name: shard.name, table: shard.table, log: shard.log, start: shard.start, end: end)
         }
     }
@@ -62,7 +63,7 @@ package struct RollForward {
     /// Whether any snapshot or log has a commit of the transaction.
     func isCommitted(_ id: TransactionID) throws -> Bool {
         var isFound = false
-        try Self.forEachCommit(of: shards, remembered) { if $0.id == id { isFound = true } }
+        try Self.forEachCommit(of: shards, snapshotCommits) { if $0.id == id { isFound = true } }
         return isFound
     }
 
@@ -75,7 +76,7 @@ package struct RollForward {
             parts[shard.name] = try shard.table.openTransactions()
         }
         // Decide everything before applying anything. Applying a decision lets waiting prepares through, which must not count as votes.
-        let commits = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
+        let commits = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, snapshotCommits, $0) }
         try atCut(Set(commits.keys))
         var added: [String: [SlottedEntry]] = [:]
         for shard in shards { added[shard.name] = try shard.table.settleUnfinishedWrites(committing: commits) }
@@ -83,8 +84,8 @@ package struct RollForward {
     }
 
     /// Calls `body` for each commit. A `commit` entry counts even if its session discards it: it is only sent once all have prepared.
-    private static func forEachCommit(of shards: [Shard], _ remembered: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
-        remembered.forEach(body)
+    private static func forEachCommit(of shards: [Shard], _ snapshotCommits: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
+        snapshotCommits.forEach(body)
         for shard in shards {
             try shard.log.forEachEntryBatch(through: shard.log.lastSlot) { entries in
                 for row in entries {

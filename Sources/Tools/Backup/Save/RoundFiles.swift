@@ -5,15 +5,15 @@ import Foundation
 
 /// A generation's `rounds.NUMBER.jsonl` files. Each has one line per round, starting at that number.
 ///
-/// A line is a full `FollowManifest`, or a `Step` from the previous line. Each file starts with a full one, since a copy may lack any other
+/// A line is a full `GenerationManifest`, or a `Delta` from the previous line. Each file starts with a full one, since a copy may lack any other
 /// file.
 struct RoundFiles {
-    private struct Step: Codable {
+    private struct Delta: Codable {
         let until: UInt64
         /// The new ends of the shards whose logs grew.
         let ends: [String: UInt64]
 
-        func applied(to former: FollowManifest) -> FollowManifest {
+        func applied(to former: GenerationManifest) -> GenerationManifest {
             var next = former
             next.round = former.round.map { $0 + 1 }
             next.until = until
@@ -26,7 +26,7 @@ struct RoundFiles {
         let first: UInt64
         let copyCount: Int
         var byteCount: UInt64 = 0
-        var last: FollowManifest?
+        var last: GenerationManifest?
     }
 
     private let directory: String
@@ -43,7 +43,7 @@ struct RoundFiles {
     }
 
     /// Appends a round, durably. Starts a new file if `copyCount` has changed.
-    mutating func append(_ manifest: FollowManifest, number: UInt64, copyCount: () -> Int) throws {
+    mutating func append(_ manifest: GenerationManifest, number: UInt64, copyCount: () -> Int) throws {
         // The names of new segments must be durable before a round refers to them.
         try fileSystem.syncDirectory(directory)
         var file = OpenFile(first: number, copyCount: copyCount())
@@ -58,7 +58,7 @@ struct RoundFiles {
         current = file
     }
 
-    func last(where isWanted: (FollowManifest) -> Bool = { _ in true }) throws(StorageError) -> FollowManifest? {
+    func last(where isWanted: (GenerationManifest) -> Bool = { _ in true }) throws(StorageError) -> GenerationManifest? {
         for first in try firstNumbers().reversed() {
             if let found = try read(first).rounds.last(where: isWanted) { return found }
         }
@@ -79,14 +79,15 @@ struct RoundFiles {
     }
 
     /// Parses the file that starts at round `first`, up to any damage. A truncated last line does not count as damage.
-    private func read(_ first: UInt64) throws(StorageError) -> (rounds: [FollowManifest], isDamaged: Bool) {
+    private func read(_ first: UInt64) throws(StorageError) -> (rounds: [GenerationManifest], isDamaged: Bool) {
         let bytes = try fileSystem.read(path(first), at: 0, count: Int(try fileSystem.byteCount(of: path(first)) ?? 0))
         let decoder = JSONDecoder()
-        var rounds: [FollowManifest] = []
+        var rounds: [GenerationManifest] = []
         for line in bytes.split(separator: Self.lineFeed, omittingEmptySubsequences: false).dropLast() {
-            guard CheckedJSON.isIntact(line) else { return (rounds, true) }
-            let stepped = rounds.last.flatMap { try? decoder.decode(Step.self, from: Data(line)).applied(to: $0) }
-            guard let next = stepped ?? (try? decoder.decode(FollowManifest.self, from: Data(line))), next.isValid, next.round != nil else {
+            guard ChecksummedJSON.isIntact(line) else { return (rounds, true) }
+            let stepped = rounds.last.flatMap { try? decoder.decode(Delta.self, from: Data(line)).applied(to: $0) }
+            guard let next = stepped ?? (try? decoder.decode(GenerationManifest.self, from: Data(line))), next.isValid, next.round != nil
+            else {
                 return (rounds, true)
             }
             rounds.append(next)
@@ -94,12 +95,12 @@ struct RoundFiles {
         return (rounds, false)
     }
 
-    private static func line(from former: FollowManifest?, to manifest: FollowManifest) throws -> [UInt8] {
+    private static func line(from former: GenerationManifest?, to manifest: GenerationManifest) throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         let before = former?.ends ?? [:]
-        let step = Step(until: manifest.until, ends: manifest.ends.filter { before[$0.key] != $0.value })
+        let step = Delta(until: manifest.until, ends: manifest.ends.filter { before[$0.key] != $0.value })
         let text = try former.map(step.applied) == manifest ? encoder.encode(step) : encoder.encode(manifest)
-        return Array(CheckedJSON.adding(to: String(decoding: text, as: UTF8.self)).utf8) + [lineFeed]
+        return Array(ChecksummedJSON.adding(to: String(decoding: text, as: UTF8.self)).utf8) + [lineFeed]
     }
 }

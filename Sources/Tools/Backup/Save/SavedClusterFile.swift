@@ -12,7 +12,7 @@ package enum SavedClusterFile {
 
     /// Fetches the cluster file. Among the nodes whose file has the shards of `status`, the one with the newest map wins.
     static func fetch(_ status: ClusterStatus, _ source: any BackupSource) throws -> Result<ParsedFile, QueryError> {
-        let shards = status.newestShards.map { [$0.name, $0.keys] }
+        let shards = status.shardsOfNewestMap.map { [$0.name, $0.keys] }
         let nodes = status.nodes.filter { $0.status != nil }
         var reason = QueryError("no node's file has these shards")
         for node in nodes.sorted(by: { $0.status?.map?.epoch ?? 0 > $1.status?.map?.epoch ?? 0 }) {
@@ -30,13 +30,13 @@ package enum SavedClusterFile {
     package static func text(of file: ParsedFile) -> String {
         var text = file.rows.text
         if let tls = file.cluster.encryption {
-            let plain = tls.acceptsPlain ? "accept" : "refuse"
+            let plain = tls.acceptsPlaintext ? "accept" : "refuse"
             let clients = tls.clientsNeedCertificates ? "certified" : "anybody"
             text += "tls: { certificates: \(JSONText.of(tls.folder)), plain: \(plain), clients: \(clients) }\n"
         }
         switch file.cluster.users {
         case .file(let path)?: return text + "users-file: \(JSONText.of(path))\n"
-        case .text(Secret.users, _)?: return text + Secret.usersField
+        case .text(Secret.users, _)?: return text + Secret.defaultUsersYAML
         case .text?: return text + "# A backup does not have the users. Put their lines into this file.\nusers-file: \(usersFile)\n"
         case nil: return text
         }

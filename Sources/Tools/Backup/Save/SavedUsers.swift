@@ -10,7 +10,7 @@ import Foundation
 /// The changes made with `ACL SETUSER` and `ACL DELUSER`, as a backup carries them from one cluster's map to another's. They include
 /// password hashes, so only the owner may read the file.
 package struct SavedUsers {
-    private var changes = UserChanges()
+    private var changes = ACLUserChanges()
 
     package static let name: String = "users.json"
 
@@ -20,7 +20,7 @@ package struct SavedUsers {
 
     package init() {}
 
-    init(text: String, from path: String) throws(ExitFailure) { try take(text, from: path) }
+    init(text: String, from path: String) throws(ExitFailure) { try adoptIfNewer(text, from: path) }
 
     /// Reads the file of a backup or of a node's map.
     package init(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
@@ -30,7 +30,7 @@ package struct SavedUsers {
                 "can't read \(path), which has the users of ACL SETUSER: run this as its owner, or see \"Users in backups\" in docs/security.md"
             )
         }
-        try take(text, from: path)
+        try adoptIfNewer(text, from: path)
     }
 
     /// The newest users of a continuous backup.
@@ -46,7 +46,7 @@ package struct SavedUsers {
         let versions: [Int] = names.filter { $0.hasPrefix("users.") && $0.hasSuffix(".json") }.compactMap {
             Int($0.split(separator: ".")[1])
         }
-        return versions.sorted().last { !JSONText.isCutShort(at: "\(directory)/\(name(ofVersion: $0))") }
+        return versions.sorted().last { !JSONText.isTruncated(at: "\(directory)/\(name(ofVersion: $0))") }
     }
 
     /// Reads the users of a backup, which is a directory or a single file. Nil if the backup did not record them.
@@ -60,7 +60,7 @@ package struct SavedUsers {
             try manifest.checkHash(of: Self.name, in: path)
         } else {
             guard let text = try StoredACLUsers.json(inBackup: path) else { return nil }
-            try take(text, from: path)
+            try adoptIfNewer(text, from: path)
         }
     }
 
@@ -70,48 +70,48 @@ package struct SavedUsers {
         let folders = directories.map { "\($0)/\(ClusterDescription.mapName)" }
         guard folders.contains(where: { FileLookup.mayExist($0) }) else { return nil }
         for folder in folders where FileLookup.mayExist("\(folder)/\(Self.name)") {
-            take(try SavedUsers(in: folder).changes)
+            adoptIfNewer(try SavedUsers(in: folder).changes)
         }
         for path in directories.map({ "\($0)/\(ReplicaPaths.mapFolder)" }) where ReplicaPaths.isReplica(path) {
             do {
                 let replica = try StoredReplica(directory: path)
-                try take(table: replica.tablePath)
-                try replica.log.forEachEntryBatch { take($0) }
+                try adoptIfNewer(table: replica.tablePath)
+                try replica.log.forEachEntryBatch { adoptIfNewer($0) }
             } catch { report("the last change of the users may be missing: \(error)") }
         }
     }
 
     /// Adopts the users in a table of the map, if they are newer.
-    mutating func take(table path: String) throws {
-        if let text = try StoredACLUsers.json(inClusterMapTable: path) { try take(text, from: path) }
+    mutating func adoptIfNewer(table path: String) throws {
+        if let text = try StoredACLUsers.json(inClusterMapTable: path) { try adoptIfNewer(text, from: path) }
     }
 
     /// Adopts any newer users in these entries of the map's log.
-    mutating func take(_ entries: [SlottedEntry]) {
+    mutating func adoptIfNewer(_ entries: [SlottedEntry]) {
         for text in StoredACLUsers.jsonWriteAttempts(in: entries) {
-            if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) { take(next) }
+            if let next = try? JSONDecoder().decode(ACLUserChanges.self, from: Data(text.utf8)) { adoptIfNewer(next) }
         }
     }
 
-    private mutating func take(_ text: String, from path: String) throws(ExitFailure) {
-        guard CheckedJSON.isIntact(text.utf8), let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) else {
+    private mutating func adoptIfNewer(_ text: String, from path: String) throws(ExitFailure) {
+        guard ChecksummedJSON.isIntact(text.utf8), let next = try? JSONDecoder().decode(ACLUserChanges.self, from: Data(text.utf8)) else {
             throw .inputOutput(
                 "\(path) can't be read as the users of ACL SETUSER: take that file from another backup or node. In a node's directory, you may rename it instead"
             )
         }
-        take(next)
+        adoptIfNewer(next)
     }
 
-    private mutating func take(_ next: UserChanges) { if next.version > version { changes = next } }
+    private mutating func adoptIfNewer(_ next: ACLUserChanges) { if next.version > version { changes = next } }
 
     package func write(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
         let file = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o640 : 0o600)
-        try file.write(Array(CheckedJSON.adding(to: JSONText.of(changes)).utf8))
+        try file.write(Array(ChecksummedJSON.adding(to: JSONText.of(changes)).utf8))
         try file.finish()
     }
 
     package func write(intoFile path: String) throws {
         guard names.isEmpty || chmod(path, 0o600) == 0 else { throw OutputFile.failure("protect", path) }
-        try StoredACLUsers.add(CheckedJSON.adding(to: JSONText.of(changes)), toBackup: path)
+        try StoredACLUsers.add(ChecksummedJSON.adding(to: JSONText.of(changes)), toBackup: path)
     }
 }

@@ -21,7 +21,7 @@ package final class ShardCopies {
     }
 
     /// How often to fetch the logs during the copy. A node retains its log for only 30 s after a request, and only up to `log-bytes`.
-    private static let keepUpMilliseconds: Int64 = 1_000
+    private static let fetchIntervalMilliseconds: Int64 = 1_000
 
     private let source: any BackupSource
     private let status: ClusterStatus
@@ -29,7 +29,7 @@ package final class ShardCopies {
     private let environment: StorageEnvironment
     private let path: (_ shard: String) -> String
     private var logs: [String: LogDownload] = [:]
-    private var keptUpAt: Int64
+    private var lastFetchAt: Int64
 
     /// `status` is from the start of the backup. The node at `endpoint` is asked first. Each shard's file is created at its `path`,
     /// unsynced.
@@ -42,7 +42,7 @@ package final class ShardCopies {
         self.endpoint = endpoint
         self.environment = environment
         self.path = path
-        keptUpAt = source.milliseconds
+        lastFetchAt = source.milliseconds
     }
 
     /// Copies all shards. Without `needsLeaders`, a leaderless shard contributes what its replicas have. An error leaves no file behind.
@@ -60,7 +60,7 @@ package final class ShardCopies {
             // Only leaders report splits, and a shard may have no leader right now. So the files are checked too.
             var transfers: [ShardID: KeyTransfers] = [:]
             for name in status.shardNames { transfers[ShardID(name: name)] = try table(name).keyTransfers() }
-            if !CopiedSplits(transfers).areConsistent { try checkLostKeysExplainMismatch(last, needsLeaders: needsLeaders) }
+            if !CopiedKeyTransfers(transfers).areConsistent { try checkLostKeysExplainMismatch(last, needsLeaders: needsLeaders) }
             return copies
         } catch {
             delete([""])
@@ -80,13 +80,13 @@ package final class ShardCopies {
     private func copySnapshots() throws -> [Copy] {
         var copies: [Copy] = []
         var finishPrevious: () throws -> Void = {}
-        for shard in status.newestShards {
+        for shard in status.shardsOfNewestMap {
             let download = SnapshotDownload(shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, environment) {
                 if self.status.backupNeedsLogs { self.follow(shard.name, after: $0.slot, at: $0.node) }
             }
-            let copied = try download.copy(meanwhile: keepUp)
+            let copied = try download.copy(meanwhile: fetchNewEntries)
             try finishPrevious()
-            finishPrevious = { copies.append(Copy(shard: shard, cut: try download.finish(copied, meanwhile: self.keepUp).slot)) }
+            finishPrevious = { copies.append(Copy(shard: shard, cut: try download.finish(copied, meanwhile: self.fetchNewEntries).slot)) }
         }
         try finishPrevious()
         return copies
@@ -104,17 +104,17 @@ package final class ShardCopies {
     private var downloads: [LogDownload] { status.shardNames.compactMap { logs[$0] } }
 
     /// Keeps fetching the logs. Otherwise, during a long copy, the nodes would compact the entries after the first snapshots.
-    private func keepUp() throws {
-        guard source.milliseconds >= keptUpAt + Self.keepUpMilliseconds else { return }
-        for download in downloads { try download.keepUp() }
-        keptUpAt = source.milliseconds
+    private func fetchNewEntries() throws {
+        guard source.milliseconds >= lastFetchAt + Self.fetchIntervalMilliseconds else { return }
+        for download in downloads { try download.fetchNewEntries() }
+        lastFetchAt = source.milliseconds
     }
 
     /// Fetches each shard's log up to its current end. All snapshots exist by now, so the ends are past anything that a snapshot knows of
     /// another shard.
     private func fetchLogs(needsLeaders: Bool) throws -> [RollForward.Shard] {
         let ends: [Slot?] = try downloads.map { download in
-            try keepUp()
+            try fetchNewEntries()
             let leader = status.leader(of: download.shard)
             let end = try download.endSlot(askingFirst: status.nodes.first { $0.name == leader }?.client, retries: needsLeaders)
             guard end == nil, needsLeaders else { return end }
@@ -129,7 +129,7 @@ package final class ShardCopies {
                 source.report("\(download.shard) has no leader: its last writes may be missing, also its parts of transactions")
                 try download.fetchFromAll()
             }
-            try keepUp()
+            try fetchNewEntries()
             return RollForward.Shard(
                 name: download.shard, table: table(download.shard), log: download.log, end: end ?? download.log.lastSlot)
         }
@@ -139,18 +139,19 @@ package final class ShardCopies {
 
     private func requireNoKeyMoves(_ last: ClusterStatus, movedBefore moved: Set<String>?) throws(ExitFailure) {
         // A shard that was added and removed meanwhile shows only in the ranges of the others.
-        let hasNewRange: Bool = !Set(last.newestShards.map { [$0.name, $0.keys] }).isSubset(
-            of: status.newestShards.map { [$0.name, $0.keys] })
+        let hasNewRange: Bool = !Set(last.shardsOfNewestMap.map { [$0.name, $0.keys] }).isSubset(
+            of: status.shardsOfNewestMap.map { [$0.name, $0.keys] })
         if let moved, try !last.endedKeyMoves().isSubset(of: moved) {
             throw .unavailable("keys have moved between shards during the backup, or it began during an election: run this again")
         }
-        guard !hasNewRange else { throw ClusterStatus.keysAreMoving }
+        guard !hasNewRange else { throw ClusterStatus.keysMovingFailure }
     }
 
     /// Throws unless the files are inconsistent only because the cluster has lost keys, which always makes them so.
     private func checkLostKeysExplainMismatch(_ last: ClusterStatus, needsLeaders: Bool) throws(ExitFailure) {
-        guard let keys = status.unservedKeys, keys == last.unservedKeys, try status.endedKeyMoves() == last.endedKeyMoves() else {
-            throw ClusterStatus.keysAreMoving
+        guard let keys = status.unservedKeysMessage, keys == last.unservedKeysMessage, try status.endedKeyMoves() == last.endedKeyMoves()
+        else {
+            throw ClusterStatus.keysMovingFailure
         }
         if needsLeaders { throw .unavailable("\(keys): see decree status, or save what is left with --without-majority") }
         source.report("\(keys): the backup lacks them")
@@ -158,7 +159,7 @@ package final class ShardCopies {
 
     private func rollForward(_ copies: inout [Copy], _ shards: [RollForward.Shard], needsWhole: Bool) throws {
         let rollForward = try RollForward(shards)
-        guard rollForward.cut.isWhole || !needsWhole else {
+        guard rollForward.cut.hasWholeTransactions || !needsWhole else {
             throw ExitFailure.inputOutput(
                 "a snapshot has a transaction that another shard's log lacks: check decree status, and run this again")
         }
@@ -176,7 +177,7 @@ extension ClusterStatus {
     /// Whether a backup must fetch the shards' logs, to complete the transactions across shards.
     var backupNeedsLogs: Bool { shardNames.count > 1 }
 
-    fileprivate static let keysAreMoving = ExitFailure.unavailable(
+    fileprivate static let keysMovingFailure = ExitFailure.unavailable(
         "keys are moving from one shard to another, and copies of both would not fit together: run this again once decree apply has finished"
     )
 
@@ -185,7 +186,7 @@ extension ClusterStatus {
         let moves: [(source: String, move: StatusDocument.KeyMove)] = nodes.flatMap { $0.status?.shards ?? [] }.flatMap { shard in
             (shard.keyMoves ?? []).map { (shard.name, $0) }
         }
-        guard moves.allSatisfy(\.move.isOver) else { throw Self.keysAreMoving }
+        guard moves.allSatisfy(\.move.isOver) else { throw Self.keysMovingFailure }
         return Set(moves.map { "\($0.source) \($0.move.isMerge == true ? "into" : "to") \($0.move.shard)" })
     }
 }

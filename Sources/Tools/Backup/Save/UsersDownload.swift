@@ -28,8 +28,8 @@ struct UsersDownload {
 
     /// Fetches all changes that were acknowledged before `status`. Does nothing if the cluster has no map yet.
     mutating func catchUp(with status: ClusterStatus) throws {
-        let status = status.withMap
-        let chosen = Slot(status.chosenMax(Self.map))
+        let status = status.includingMapAsShard
+        let chosen = Slot(status.highestChosenSlot(Self.map))
         guard chosen > .none else {
             guard status.newestMap?.epoch ?? 0 > 0 else { return }
             throw ExitFailure.unavailable("no replica of the map answers, which has the users of ACL SETUSER")
@@ -49,7 +49,7 @@ struct UsersDownload {
         guard case .success(.bulk(let bytes)) = try source.ask(node, words, seconds: 5, meanwhile: {}),
             let entries = try? LogPage(bytes: bytes).entries, entries.first?.slot == slot.next
         else { return false }
-        users?.take(entries)
+        users?.adoptIfNewer(entries)
         slot = slot.advanced(by: entries.count)
         return true
     }
@@ -63,7 +63,7 @@ struct UsersDownload {
         let download = SnapshotDownload(Self.map, of: status, askingFirst: "", to: path, source, .onRealFileSystem()) { _ in }
         let snapshot = try download.run(meanwhile: {})
         var found = users ?? SavedUsers()
-        try found.take(table: path)
+        try found.adoptIfNewer(table: path)
         users = found
         slot = snapshot.slot
     }

@@ -20,7 +20,7 @@ package struct StandardStream {
     }
 
     /// Reserves standard output for data. From now on, everything that the process prints goes to standard error.
-    static func takeOutput() throws(ExitFailure) -> StandardStream {
+    static func reserveOutput() throws(ExitFailure) -> StandardStream {
         guard isatty(STDOUT_FILENO) == 0 else {
             throw .usage("standard output is a terminal: redirect it to a file or a pipe, and give docker, kubectl or ssh no -t")
         }
@@ -29,7 +29,7 @@ package struct StandardStream {
         StandardOutput.reserveForData()
         let stream = StandardStream(descriptor: STDOUT_FILENO)
         // A shell creates a redirection's file with its umask, which may let others read it.
-        stream.restrict(to: 0o770)
+        stream.restrictPermissions(to: 0o770)
         return stream
     }
 
@@ -61,11 +61,11 @@ package struct StandardStream {
 
     package func write(fileAt path: String) throws(ExitFailure) {
         guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
-        try failing { while let chunk = try file.read(upToCount: Self.chunkBytes), !chunk.isEmpty { try write(Array(chunk)) } }
+        try mapToExitFailure { while let chunk = try file.read(upToCount: Self.chunkBytes), !chunk.isEmpty { try write(Array(chunk)) } }
     }
 
     /// Removes all but these permissions from the output, if it is a file that this user owns.
-    func restrict(to permissions: mode_t) {
+    func restrictPermissions(to permissions: mode_t) {
         var status = stat()
         if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { fchmod(descriptor, status.st_mode & permissions) }
     }

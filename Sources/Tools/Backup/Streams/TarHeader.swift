@@ -23,7 +23,7 @@ package struct TarHeader: Hashable, Sendable {
     private static let magicField: Range<Int> = 257..<265
     private static let prefixField: Range<Int> = 345..<500
     private static let magic: [UInt8] = Array("ustar\u{0}00".utf8)
-    private static let binaryMark: [UInt8] = [0x80, 0, 0, 0]
+    private static let base256Prefix: [UInt8] = [0x80, 0, 0, 0]
 
     package var name: String
     package var byteCount: UInt64
@@ -56,7 +56,7 @@ package struct TarHeader: Hashable, Sendable {
         func put(number: UInt64, _ field: Range<Int>) {
             let digits = Array(String(number, radix: 8).utf8)
             guard digits.count < field.count else {
-                return put(Self.binaryMark + withUnsafeBytes(of: number.bigEndian) { Array($0) }, field)
+                return put(Self.base256Prefix + withUnsafeBytes(of: number.bigEndian) { Array($0) }, field)
             }
             put(Array(repeating: UInt8(ascii: "0"), count: field.count - 1 - digits.count) + digits, field)
         }
@@ -75,8 +75,8 @@ package struct TarHeader: Hashable, Sendable {
     package static func text(_ field: ArraySlice<UInt8>) -> String { String(decoding: field.prefix { $0 != 0 }, as: UTF8.self) }
 
     private static func number(_ field: ArraySlice<UInt8>) -> UInt64? {
-        guard field.starts(with: binaryMark) else { return UInt64(text(field).filter { $0 != " " }, radix: 8) }
-        return field.dropFirst(binaryMark.count).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        guard field.starts(with: base256Prefix) else { return UInt64(text(field).filter { $0 != " " }, radix: 8) }
+        return field.dropFirst(base256Prefix.count).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
     }
 
     private static func checksum(_ block: [UInt8]) -> UInt64 {

@@ -56,7 +56,7 @@ package struct TarReader {
         guard offset > 0 else { return try firstHeader() }
         let block = try read(TarHeader.blockBytes, in: "a header")
         if block.allSatisfy({ $0 == 0 }) { return nil }
-        guard let header = TarHeader(block) else { throw damage }
+        guard let header = TarHeader(block) else { throw damagedHeaderFailure }
         return header
     }
 
@@ -71,7 +71,7 @@ package struct TarReader {
         guard !block.starts(with: "SQLite format".utf8) else {
             throw .inputOutput("the stream is a SQLite file: name that file instead of -")
         }
-        guard block.count == TarHeader.blockBytes else { throw noteTruncation(in: "a header") }
+        guard block.count == TarHeader.blockBytes else { throw recordTruncation(in: "a header") }
         throw .inputOutput("the stream is not a tar archive: pipe in what decree backup --out - has written")
     }
 
@@ -86,18 +86,18 @@ package struct TarReader {
             let isMetadata = header.name.split(separator: "/").contains { MacMetadata.matches($0) }
             if isMetadata { try readContents(of: header) { _ in } } else { try writeFile(header) }
         case .longName?: attributes["path"] = TarHeader.text(try readAttributes(header)[...])
-        case .attributes?: try takeRecords(try readAttributes(header).prefix(Int(header.byteCount)))
+        case .attributes?: try parsePaxRecords(try readAttributes(header).prefix(Int(header.byteCount)))
         case .globalAttributes?: _ = try readAttributes(header)
         case nil: throw .inputOutput("the stream has '\(header.name)', a link or a special file: pack only the files of a backup")
         }
     }
 
     /// A pax record is `LENGTH NAME=VALUE\n`. The value of an extended attribute may contain any bytes.
-    private mutating func takeRecords(_ bytes: ArraySlice<UInt8>) throws(ExitFailure) {
+    private mutating func parsePaxRecords(_ bytes: ArraySlice<UInt8>) throws(ExitFailure) {
         var rest = bytes
         while rest.first ?? 0 != 0 {
             let digits = rest.prefix { $0 != UInt8(ascii: " ") }
-            guard let length = Int(TarHeader.text(digits)), length > digits.count, length <= rest.count else { throw damage }
+            guard let length = Int(TarHeader.text(digits)), length > digits.count, length <= rest.count else { throw damagedHeaderFailure }
             let record = rest.prefix(length - 1).dropFirst(digits.count + 1)
             let name = TarHeader.text(record.prefix { $0 != UInt8(ascii: "=") })
             guard !name.hasPrefix("GNU.sparse.") else {
@@ -109,7 +109,7 @@ package struct TarReader {
     }
 
     private mutating func readAttributes(_ header: TarHeader) throws(ExitFailure) -> [UInt8] {
-        guard header.byteCount <= Self.attributeBytesMax else { throw damage }
+        guard header.byteCount <= Self.attributeBytesMax else { throw damagedHeaderFailure }
         return try read(Int(header.byteCount) + header.paddingBytes, in: "a header")
     }
 
@@ -125,7 +125,7 @@ package struct TarReader {
         var rest = header.byteCount
         while rest > 0 {
             let chunk = try stream.read(Int(min(rest, UInt64(StandardStream.chunkBytes))))
-            guard !chunk.isEmpty else { throw noteTruncation(in: header.name) }
+            guard !chunk.isEmpty else { throw recordTruncation(in: header.name) }
             offset += chunk.count
             try take(chunk)
             rest -= UInt64(chunk.count)
@@ -163,16 +163,16 @@ package struct TarReader {
     private mutating func read(_ count: Int, in part: String) throws(ExitFailure) -> [UInt8] {
         let bytes = try stream.read(count)
         offset += bytes.count
-        guard bytes.count == count else { throw noteTruncation(in: part) }
+        guard bytes.count == count else { throw recordTruncation(in: part) }
         return bytes
     }
 
-    private mutating func noteTruncation(in part: String) -> ExitFailure {
+    private mutating func recordTruncation(in part: String) -> ExitFailure {
         isTruncated = true
         return .inputOutput("the stream is truncated after \(offset) bytes, in \(part): fetch it again, or take another backup")
     }
 
-    private var damage: ExitFailure {
+    private var damagedHeaderFailure: ExitFailure {
         .inputOutput("the stream has a damaged header at byte \(offset - TarHeader.blockBytes): fetch it again, or take another backup")
     }
 }

@@ -7,8 +7,8 @@ import Foundation
 /// Writes a plain backup as a tar archive.
 package enum TarWriter {
     package static func pack(_ directory: String, into stream: StandardStream) throws(ExitFailure) {
-        let names = try failing { try FileManager.default.contentsOfDirectory(atPath: directory).sorted() }
-        if names.contains(SavedUsers.name), try !SavedUsers(in: directory).names.isEmpty { stream.restrict(to: 0o700) }
+        let names = try mapToExitFailure { try FileManager.default.contentsOfDirectory(atPath: directory).sorted() }
+        if names.contains(SavedUsers.name), try !SavedUsers(in: directory).names.isEmpty { stream.restrictPermissions(to: 0o700) }
         // The manifest comes last, so that a truncated stream does not unpack to something that looks like a backup.
         for name in names.filter({ $0 != BackupManifest.name }) + [BackupManifest.name] {
             let path = "\(directory)/\(name)"

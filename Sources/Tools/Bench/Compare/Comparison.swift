@@ -50,12 +50,12 @@ package struct Comparison: ParsableArguments {
         let drivers = try systems.drivers(on: testbed)
         // Checks all settings before any server starts.
         for workload in workloads {
-            for driver in drivers where workload.runs(on: driver.peer) {
+            for driver in drivers where workload.runs(on: driver.wireProtocol) {
                 for count in workload.clients { _ = try load(workload, driver, at: 0, clients: count).validated() }
             }
         }
         try require(
-            workloads.contains { workload in drivers.contains { workload.runs(on: $0.peer) } },
+            workloads.contains { workload in drivers.contains { workload.runs(on: $0.wireProtocol) } },
             "none of the systems can run these workloads")
         var report = FindingReport(
             title: "Side by side", subtitle: Testbed.subtitle(rounds: rounds), sections: workloads.map(section),
@@ -93,11 +93,11 @@ package struct Comparison: ParsableArguments {
             for workload in workloads {
                 for count in workload.clients {
                     testbed.say("round \(round), \(workload.name): \(count) \(count == 1 ? "client" : "clients")")
-                    for cluster in clusters where workload.runs(on: cluster.driver.peer) {
+                    for cluster in clusters where workload.runs(on: cluster.driver.wireProtocol) {
                         let load = try load(workload, cluster.driver, at: cluster.leader(), clients: count)
                         testbed.record(
                             try cluster.measure(load.run), workload.name, cluster.driver.name, size: count, round: round, in: &report)
-                        if sharesDevice, load.mix.reads < 100 { cluster.waitForDeferredWrites() }
+                        if sharesDevice, load.mix.readPercent < 100 { cluster.waitForDeferredWrites() }
                     }
                 }
             }
@@ -107,7 +107,7 @@ package struct Comparison: ParsableArguments {
     /// Starts and fills all systems concurrently, since one that waits for its syncs leaves the CPUs to the others.
     private func filledClusters(for workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed) throws -> [Cluster] {
         let dataset = workloads[0].dataset
-        let clusters: [Cluster] = try drivers.filter { driver in workloads.contains { $0.runs(on: driver.peer) } }.map { driver in
+        let clusters: [Cluster] = try drivers.filter { driver in workloads.contains { $0.runs(on: driver.wireProtocol) } }.map { driver in
             testbed.say("\(driver.name): started and filled")
             return try testbed.start((driver as? DecreeDriver)?.sharded(count: dataset.shards) { _ in "leader: dc1" } ?? driver)
         }
@@ -132,7 +132,7 @@ package struct Comparison: ParsableArguments {
         // A system that is short of memory may stall its writers for a long time.
         fill.timeout = 120
         // Across shards, an MSET would be a transaction.
-        if fill.peer == .redis, dataset.fill == nil, dataset.shards == 1, prefixes.count == 1 {
+        if fill.wireProtocol == .redis, dataset.fill == nil, dataset.shards == 1, prefixes.count == 1 {
             fill.keysPerWrite = max(1, min(100, 65_536 / max(1, dataset.valueSize)))
             fill.pipeline = 1
         }
@@ -157,7 +157,7 @@ package struct Comparison: ParsableArguments {
         load.seconds = seconds
         load.isBatched = workload.batch != nil
         // etcd's gateway handles one request at a time on a connection.
-        load.pipeline = load.peer == .redis ? workload.batch ?? pipeline : 1
+        load.pipeline = load.wireProtocol == .redis ? workload.batch ?? pipeline : 1
         return load
     }
 
@@ -171,7 +171,7 @@ package struct Comparison: ParsableArguments {
     }
 
     private func note(on driver: any SystemDriver, _ workloads: [Workload]) -> String {
-        let missing = workloads.filter { !$0.runs(on: driver.peer) }.map(\.name)
-        return "\(driver.name): \(driver.guarantee)" + (missing.isEmpty ? "" : " It can't run \(missing.joined(separator: ", ")).")
+        let missing = workloads.filter { !$0.runs(on: driver.wireProtocol) }.map(\.name)
+        return "\(driver.name): \(driver.guaranteeNote)" + (missing.isEmpty ? "" : " It can't run \(missing.joined(separator: ", ")).")
     }
 }

@@ -23,7 +23,9 @@ package struct Workload: Sendable {
     var hasValues: Bool { dataset.fill?.words.contains(.value) ?? true }
 
     /// etcd's gateway has only single puts and gets, and would take too long to fill a large table.
-    func runs(on peer: LoadSettings.Peer) -> Bool { peer == .redis || (command == nil && batch == nil && !name.hasPrefix("large")) }
+    func runs(on wireProtocol: LoadSettings.WireProtocol) -> Bool {
+        wireProtocol == .redis || (command == nil && batch == nil && !name.hasPrefix("large"))
+    }
 }
 
 extension Workload {

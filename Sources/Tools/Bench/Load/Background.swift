@@ -3,23 +3,23 @@ import Synchronization
 
 /// Lets another thread stop a load and read its progress.
 package final class LoadControl: Sendable {
-    private let stopping = Atomic<Bool>(false)
+    private let stopFlag = Atomic<Bool>(false)
     private let completed = Atomic<Int>(0)
-    private let preserving = Atomic<Bool>(false)
+    private let preserveKeysFlag = Atomic<Bool>(false)
     private let limit = Atomic<Int>(.max)
 
     package init() {}
 
-    package func stop() { stopping.store(true, ordering: .relaxed) }
-    var isStopping: Bool { stopping.load(ordering: .relaxed) }
+    package func stop() { stopFlag.store(true, ordering: .relaxed) }
+    var isStopping: Bool { stopFlag.load(ordering: .relaxed) }
 
     /// The number of operations that have succeeded so far.
     package var completedCount: Int { completed.load(ordering: .relaxed) }
-    func note(completed count: Int) { completed.store(count, ordering: .relaxed) }
+    func record(completed count: Int) { completed.store(count, ordering: .relaxed) }
 
     /// Gives each further write of a checked load a new key, since an overwrite would hide the loss of an earlier write.
-    func preserveKeys() { preserving.store(true, ordering: .relaxed) }
-    var preservesKeys: Bool { preserving.load(ordering: .relaxed) }
+    func preserveKeys() { preserveKeysFlag.store(true, ordering: .relaxed) }
+    var preservesKeys: Bool { preserveKeysFlag.load(ordering: .relaxed) }
 
     /// A closed loop pauses once this many operations have succeeded, until the limit is raised.
     var completedMax: Int {

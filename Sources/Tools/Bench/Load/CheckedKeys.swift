@@ -18,17 +18,17 @@ package struct CheckedKeys: Sendable {
     /// The bounds of each key, indexed by the key's number.
     package private(set) var bounds: [Bounds]
     /// The keys that each client currently writes.
-    private var own: [[Int]]
+    private var keysByClient: [[Int]]
 
     package init(keyCount: Int, clients: Int) {
         bounds = Array(repeating: Bounds(), count: keyCount)
-        own = (0..<clients).map { Array(stride(from: $0, to: keyCount, by: clients)) }
+        keysByClient = (0..<clients).map { Array(stride(from: $0, to: keyCount, by: clients)) }
     }
 
     var acknowledgedCount: Int { bounds.reduce(0) { $0 + $1.acknowledged } }
 
     package mutating func attempt(of client: Int, _ random: inout SplitMix64) -> (key: Int, number: Int) {
-        let key = own[client][random.number(below: own[client].count)]
+        let key = keysByClient[client][random.number(below: keysByClient[client].count)]
         bounds[key].attempted += 1
         return (key, bounds[key].attempted)
     }
@@ -43,11 +43,11 @@ package struct CheckedKeys: Sendable {
     }
 
     /// Takes back the last attempt. The server refused the write, so it did not happen and will not happen.
-    package mutating func refuse(_ key: Int) { bounds[key].attempted -= 1 }
+    package mutating func revertAttempt(_ key: Int) { bounds[key].attempted -= 1 }
 
-    package mutating func giveUp(_ key: Int, of client: Int) {
-        guard let index = own[client].firstIndex(of: key) else { return }
-        own[client][index] = bounds.count
+    package mutating func replaceKey(_ key: Int, of client: Int) {
+        guard let index = keysByClient[client].firstIndex(of: key) else { return }
+        keysByClient[client][index] = bounds.count
         bounds.append(Bounds())
     }
 

@@ -39,7 +39,7 @@ package enum ExpectedReply: Hashable, Sendable {
         switch self {
         case .done: return reply == .done
         case .value:
-            guard settings.peer == .etcd else { return reply.valueLength == settings.valueSize }
+            guard settings.wireProtocol == .etcd else { return reply.valueLength == settings.valueSize }
             // etcd's gateway omits an empty value.
             return reply.valueLength ?? 0 == EtcdDialect.base64Length(settings.valueSize)
         case .integer(let least):

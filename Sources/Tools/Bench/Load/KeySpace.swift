@@ -37,7 +37,7 @@ package struct KeySpace: Sendable {
     package let countPerPrefix: Int
     private let prefixes: [[UInt8]]
     /// The index of each prefix, repeated according to its weight.
-    private let choices: [UInt8]
+    private let weightedPrefixIndices: [UInt8]
     private let zipfian: Zipfian?
 
     package init(count: Int, size: Int = 16, prefixes: [Prefix] = [Prefix("a")], distribution: Distribution = .uniform) throws(BenchFailure)
@@ -54,7 +54,7 @@ package struct KeySpace: Sendable {
             throw .usage("keys of \(size) bytes are too short for a prefix and \(digits) digits")
         }
         self.prefixes = prefixes.map { Array($0.text.utf8) }
-        choices = prefixes.enumerated().flatMap { Array(repeating: UInt8($0.offset), count: $0.element.weight) }
+        weightedPrefixIndices = prefixes.enumerated().flatMap { Array(repeating: UInt8($0.offset), count: $0.element.weight) }
         zipfian = distribution == .zipfian ? Zipfian(count: countPerPrefix) : nil
     }
 
@@ -62,7 +62,7 @@ package struct KeySpace: Sendable {
 
     /// Picks a random key, and returns its number, which is below `count`.
     package func draw(_ random: inout SplitMix64) -> Int {
-        let prefix = choices.count == 1 ? 0 : Int(choices[random.number(below: choices.count)])
+        let prefix = weightedPrefixIndices.count == 1 ? 0 : Int(weightedPrefixIndices[random.number(below: weightedPrefixIndices.count)])
         return prefix * countPerPrefix + (zipfian?.draw(&random) ?? random.number(below: countPerPrefix))
     }
 

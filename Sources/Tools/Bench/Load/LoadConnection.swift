@@ -4,11 +4,11 @@ import Glibc
 /// One client: a socket, the bytes to send, and the operations that wait for replies.
 final class LoadConnection {
     /// An operation that waits for its replies.
-    struct Pending {
+    struct PendingOperation {
         /// When the operation was due, and when it was really sent.
-        var intended: UInt64
-        var sent: UInt64
-        var operation: OperationSource.Next
+        var dueAt: UInt64
+        var sentAt: UInt64
+        var operation: OperationSource.PlannedOperation
         /// Set on the last operation of a batch. Without batches, each operation is a batch of one.
         var batchEnd: BatchEnd?
         var failure: Response.Failure?
@@ -35,15 +35,15 @@ final class LoadConnection {
     var output = ByteQueue(capacity: 4096)
     var input = ByteQueue(capacity: 16_384)
     /// The operations that wait for replies, oldest first.
-    var pending: Deque<Pending>
+    var pending: Deque<PendingOperation>
     /// The number of pending operations that have received their own reply, and wait for the end of their batch.
-    var answered: Int = 0
+    var answeredCount: Int = 0
     private let pipeline: Int
     /// Outstanding replies to the greeting. They arrive before all others.
-    var greetingLeft = 0
+    var greetingRepliesLeft = 0
     var awaitsWritable = false
     /// Whether the connection is in the list of those with new operations to flush.
-    var isDirty = false
+    var needsFlush = false
     /// Whether the connection is in the queue of those that pause after an error.
     var isPaused = false
     /// Whether the connection is in the queue of those that could take another operation.
@@ -58,30 +58,30 @@ final class LoadConnection {
 
     var isFull: Bool { pending.count == pipeline }
 
-    enum Progress {
-        case whole
+    enum IOResult {
+        case complete
         /// The kernel accepts no more bytes for now.
-        case partly
+        case partial
         case broken
     }
 
-    func send() -> Progress {
+    func send() -> IOResult {
         while output.count > 0 {
             let bytes = output.bytes
             let count = Glibc.send(socket, bytes.baseAddress, bytes.count, Int32(MSG_NOSIGNAL))
-            guard count > 0 else { return errno == EAGAIN || errno == EINTR ? .partly : .broken }
+            guard count > 0 else { return errno == EAGAIN || errno == EINTR ? .partial : .broken }
             output.removeFirst(count)
         }
-        return .whole
+        return .complete
     }
 
-    /// Reads what has arrived. Returns `partly` if there may be more.
-    func receive() -> Progress {
+    /// Reads what has arrived. Returns `partial` if there may be more.
+    func receive() -> IOResult {
         let freeSpace = input.freeSpace(4096)
         let count = recv(socket, freeSpace.baseAddress, freeSpace.count, 0)
-        guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) ? .whole : .broken }
+        guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) ? .complete : .broken }
         input.commit(count)
-        return count == freeSpace.count ? .partly : .whole
+        return count == freeSpace.count ? .partial : .complete
     }
 
     func close() {
@@ -90,7 +90,7 @@ final class LoadConnection {
         state = .closed
         output.removeAll()
         input.removeAll()
-        greetingLeft = 0
+        greetingRepliesLeft = 0
         awaitsWritable = false
     }
 }

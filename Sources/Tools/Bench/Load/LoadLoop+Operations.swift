@@ -3,31 +3,31 @@ import DequeModule
 /// The stages of an operation: issued, answered, finished.
 extension LoadLoop {
     /// Issues operations until the connection's pipeline is full.
-    func offer(_ connection: LoadConnection, _ now: UInt64) {
+    func fillPipeline(_ connection: LoadConnection, _ now: UInt64) {
         guard isIssuing, connection.state == .open, !connection.isPaused else { return }
         guard schedule == nil else { return becomeIdle(connection) }
         guard recorder.successes < control.completedMax else { return pause(connection, now) }
         guard !settings.isBatched else { return issueBatch(connection, now) }
-        while !connection.isFull, issue(connection, intended: now, now) {}
+        while !connection.isFull, issue(connection, dueAt: now, now) {}
     }
 
     /// Queues the load's next operation on the connection. Returns false if no operations are left.
-    func issue(_ connection: LoadConnection, intended: UInt64, _ now: UInt64) -> Bool {
+    func issue(_ connection: LoadConnection, dueAt: UInt64, _ now: UInt64) -> Bool {
         guard let next = source.next(of: connection.index, takesNewKey: control.preservesKeys) else { return false }
-        send(next, connection, intended: intended, now)
+        send(next, connection, dueAt: dueAt, now)
         endBatch(connection, hasWrite: next.request == .set)
         return true
     }
 
     private func issueBatch(_ connection: LoadConnection, _ now: UInt64) {
         guard connection.pending.isEmpty else { return }
-        while !connection.isFull, let next = source.next(of: connection.index) { send(next, connection, intended: now, now) }
+        while !connection.isFull, let next = source.next(of: connection.index) { send(next, connection, dueAt: now, now) }
         if !connection.pending.isEmpty { endBatch(connection, hasWrite: connection.pending.contains { $0.operation.request == .set }) }
     }
 
-    private func send(_ next: OperationSource.Next, _ connection: LoadConnection, intended: UInt64, _ now: UInt64) {
+    private func send(_ next: OperationSource.PlannedOperation, _ connection: LoadConnection, dueAt: UInt64, _ now: UInt64) {
         source.write(next, dialect, into: &connection.output)
-        connection.pending.append(LoadConnection.Pending(intended: intended, sent: now, operation: next))
+        connection.pending.append(LoadConnection.PendingOperation(dueAt: dueAt, sentAt: now, operation: next))
     }
 
     private func endBatch(_ connection: LoadConnection, hasWrite: Bool) {
@@ -37,8 +37,8 @@ extension LoadLoop {
             !waits ? .ownReply : replicaWait?.hasPrelude == true ? .prelude : .replicaWait
     }
 
-    func take(_ reply: Response, _ connection: LoadConnection, _ now: UInt64) {
-        let index = connection.answered
+    func handleReply(_ reply: Response, _ connection: LoadConnection, _ now: UInt64) {
+        let index = connection.answeredCount
         if index > 0, connection.pending[index - 1].batchEnd == .prelude {
             connection.pending[index - 1].batchEnd = .replicaWait
             return
@@ -47,18 +47,18 @@ extension LoadLoop {
             return finishBatch(connection, waitFailure: replicaWait?.failure(in: reply), now)
         }
         connection.pending[index].failure = check(reply, to: connection.pending[index].operation, now)
-        connection.answered += 1
+        connection.answeredCount += 1
         if connection.pending[index].batchEnd == .ownReply { finishBatch(connection, waitFailure: nil, now) }
     }
 
-    private func check(_ reply: Response, to operation: OperationSource.Next, _ now: UInt64) -> Response.Failure? {
+    private func check(_ reply: Response, to operation: OperationSource.PlannedOperation, _ now: UInt64) -> Response.Failure? {
         if case .failure(let failure) = reply { return failure }
         let isRead = operation.request == .get
         if let expected: ExpectedReply = settings.command?.reply ?? (settings.checksReplies ? (isRead ? .value : .done) : nil) {
             return expected.matches(reply, key: operation.key, settings) ? nil : .wrongReply
         }
         switch reply {
-        case .done, .absent: if isRead { recorder.miss(at: now) }
+        case .done, .absent: if isRead { recorder.recordMissingKey(at: now) }
         case .strings, .pair: return .wrongReply
         case .integer, .value, .failure: break
         }
@@ -66,8 +66,8 @@ extension LoadLoop {
     }
 
     private func finishBatch(_ connection: LoadConnection, waitFailure: Response.Failure?, _ now: UInt64) {
-        let count = connection.answered
-        connection.answered = 0
+        let count = connection.answeredCount
+        connection.answeredCount = 0
         for _ in 0..<count {
             var pending = connection.pending.removeFirst()
             if pending.failure == nil, pending.operation.request == .set { pending.failure = waitFailure }
@@ -75,11 +75,11 @@ extension LoadLoop {
         }
     }
 
-    func finish(_ pending: LoadConnection.Pending, _ connection: LoadConnection, _ now: UInt64) {
+    func finish(_ pending: LoadConnection.PendingOperation, _ connection: LoadConnection, _ now: UInt64) {
         var operation = pending.operation
         if let failure = pending.failure {
-            source.failed(operation.key, of: connection.index, isIndefinite: failure.isIndefinite)
-            recorder.fail(failure.code, at: now)
+            source.recordFailure(operation.key, of: connection.index, isIndefinite: failure.isIndefinite)
+            recorder.recordFailure(failure.code, at: now)
             // A fill retries failed writes, so it would never end if the server did not support the command.
             if settings.isFill, settings.command != nil, failure.code == "ERR" || failure == .wrongReply {
                 self.failure = BenchFailure("\(settings.endpoints[connection.endpoint]) refuses the fill: \(failure.code)")
@@ -89,12 +89,12 @@ extension LoadLoop {
         } else if operation.kind == .readModifyWrite, operation.request == .get {
             // Now send the write of the read-modify-write. Its latency counts from when the read was due.
             operation.request = .set
-            send(operation, connection, intended: pending.intended, now)
+            send(operation, connection, dueAt: pending.dueAt, now)
             return endBatch(connection, hasWrite: true)
         } else {
-            source.succeeded(operation.key, operation.number)
-            recorder.succeed(operation.kind, intended: pending.intended, at: now)
+            source.recordSuccess(operation.key, operation.number)
+            recorder.recordSuccess(operation.kind, dueAt: pending.dueAt, at: now)
         }
-        offer(connection, now)
+        fillPipeline(connection, now)
     }
 }

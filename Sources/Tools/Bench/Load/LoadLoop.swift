@@ -19,18 +19,18 @@ package final class LoadLoop {
     /// When the operations of an open loop are due. Nil in a closed loop.
     var schedule: Schedule?
     /// Connections that could take another operation of an open loop. The first has waited longest.
-    private var idle: Deque<LoadConnection> = []
+    private var idleConnections: Deque<LoadConnection> = []
     /// Connections that pause after an error, and the end of each pause.
-    private var paused: Deque<(connection: LoadConnection, until: UInt64)> = []
-    private var dirty: [LoadConnection] = []
+    private var pausedConnections: Deque<(connection: LoadConnection, until: UInt64)> = []
+    private var connectionsToFlush: [LoadConnection] = []
     private(set) var isIssuing = true
     var failure: BenchFailure?
-    private var nextSweep: UInt64 = 0
+    private var nextTimeoutCheck: UInt64 = 0
     private var cpuAtStart: UInt64?
     private var cpuUsed: UInt64 = 0
 
     /// How often to look for overdue operations. It is also the longest wait for events.
-    private static let sweepInterval = Clock.second / 100
+    private static let timeoutCheckInterval = Clock.second / 100
 
     package init(
         _ settings: LoadSettings, control: LoadControl = LoadControl(), progress: @escaping (LoadResult.Point) -> Void = { _ in }
@@ -39,7 +39,7 @@ package final class LoadLoop {
         self.control = control
         self.progress = progress
         dialect = settings.dialect
-        replicaWait = settings.peer == .redis ? ReplicaWait(replicas: settings.waitFor, isSynced: settings.waitsForSync) : nil
+        replicaWait = settings.wireProtocol == .redis ? ReplicaWait(replicas: settings.waitFor, isSynced: settings.waitsForSync) : nil
         replicaWaitRequest = [replicaWait?.prelude, replicaWait?.words].compactMap { $0 }.flatMap { Reply.request($0) }
         addresses = try settings.endpoints.map { endpoint throws(BenchFailure) in try endpoint.resolved() }
         poller = try Poller()
@@ -58,11 +58,12 @@ package final class LoadLoop {
         while failure == nil, step(Clock.now()) {}
         if let failure { throw failure }
         let now = Clock.now()
-        for connection in connections { abandon(connection, "TIMEOUT", now) }
-        let unsent = schedule.map { $0.due(until: recorder.end) } ?? 0
+        for connection in connections { failPendingOperations(connection, "TIMEOUT", now) }
+        let unsent = schedule.map { $0.unsentCount(until: recorder.end) } ?? 0
         let result = recorder.result(unsent: unsent, cpu: cpuUsed, now: min(now, recorder.end))
         return LoadOutcome(
-            settings: settings, result: result, began: recorder.start, firstSuccess: recorder.firstSuccess, completed: recorder.successes,
+            settings: settings, result: result, startedAt: recorder.start, firstSuccess: recorder.firstSuccess,
+            completed: recorder.successes,
             checkedKeys: source.checkedKeys)
     }
 
@@ -73,29 +74,29 @@ package final class LoadLoop {
         for event in 0..<ready {
             let (index, canWrite) = poller.ready(event)
             let connection = connections[index]
-            if canWrite { writable(connection) }
-            if connection.state == .open { readable(connection) }
+            if canWrite { handleWritable(connection) }
+            if connection.state == .open { handleReadable(connection) }
         }
-        resume(Clock.now())
-        issueDue(Clock.now())
-        return isIssuing || settings.drains && connections.contains { !$0.pending.isEmpty }
+        resumePausedConnections(Clock.now())
+        issueDueOperations(Clock.now())
+        return isIssuing || settings.waitsForPendingAtEnd && connections.contains { !$0.pending.isEmpty }
     }
 
     private func waitNanoseconds(_ now: UInt64) -> UInt64 {
-        guard isIssuing, let schedule, !idle.isEmpty else { return Self.sweepInterval }
+        guard isIssuing, let schedule, !idleConnections.isEmpty else { return Self.timeoutCheckInterval }
         let next = schedule.next
-        return next > now ? min(next - now, Self.sweepInterval) : 0
+        return next > now ? min(next - now, Self.timeoutCheckInterval) : 0
     }
 
     private func handleTimers(_ now: UInt64) {
-        control.note(completed: recorder.successes)
+        control.record(completed: recorder.successes)
         if cpuAtStart == nil, now >= recorder.start { cpuAtStart = Clock.threadCPU() }
         if isIssuing, now >= recorder.end || control.isStopping || source.isExhausted { finishIssuing(now) }
-        guard now >= nextSweep else { return }
-        nextSweep = now + Self.sweepInterval
-        if let point = recorder.roll(now) { progress(point) }
+        guard now >= nextTimeoutCheck else { return }
+        nextTimeoutCheck = now + Self.timeoutCheckInterval
+        if let point = recorder.closeElapsedIntervals(now) { progress(point) }
         let bound = Clock.nanoseconds(settings.timeout)
-        for connection in connections where !connection.pending.isEmpty && now > connection.pending[0].sent + bound {
+        for connection in connections where !connection.pending.isEmpty && now > connection.pending[0].sentAt + bound {
             drop(connection, "TIMEOUT", now)
         }
         guard let primary = settings.primary?.index else { return }
@@ -108,7 +109,7 @@ package final class LoadLoop {
         // A fill retries failed writes, so it is not over while any are pending.
         guard !(source.isExhausted && !control.isStopping && connections.contains { !$0.pending.isEmpty }) else { return }
         isIssuing = false
-        recorder.cut(now)
+        recorder.endEarly(now)
         cpuUsed = cpuAtStart.map { Clock.threadCPU() - $0 } ?? 0
     }
 
@@ -131,7 +132,7 @@ package final class LoadLoop {
         poller.add(connection.socket, as: connection.index, forWriting: true)
     }
 
-    private func writable(_ connection: LoadConnection) {
+    private func handleWritable(_ connection: LoadConnection) {
         if connection.state == .connecting {
             var code: Int32 = 0
             var size = socklen_t(MemoryLayout<Int32>.size)
@@ -140,39 +141,39 @@ package final class LoadLoop {
             connection.state = .open
             let greeting = dialect.greeting
             connection.output.append(greeting.bytes)
-            connection.greetingLeft = greeting.replyCount
-            offer(connection, Clock.now())
+            connection.greetingRepliesLeft = greeting.replyCount
+            fillPipeline(connection, Clock.now())
         }
         flush(connection)
     }
 
-    private func readable(_ connection: LoadConnection) {
+    private func handleReadable(_ connection: LoadConnection) {
         while true {
             let progress = connection.receive()
             let now = Clock.now()
             if progress == .broken { return drop(connection, "CONNECTION", now) }
             do {
-                try takeReplies(connection, now)
+                try handleReplies(connection, now)
             } catch {
                 failure = error.failure(at: settings.endpoints[connection.endpoint])
                 return
             }
-            if progress == .whole { break }
+            if progress == .complete { break }
         }
         flush(connection)
     }
 
-    private func takeReplies(_ connection: LoadConnection, _ now: UInt64) throws(MalformedReply) {
+    private func handleReplies(_ connection: LoadConnection, _ now: UInt64) throws(MalformedReply) {
         var taken = 0
         while let (reply, end) = try dialect.reply(in: UnsafeBufferPointer(rebasing: connection.input.bytes[taken...])) {
             taken += end
-            if connection.greetingLeft > 0 {
-                connection.greetingLeft -= 1
+            if connection.greetingRepliesLeft > 0 {
+                connection.greetingRepliesLeft -= 1
                 if case .failure(let error) = reply { failure = BenchFailure("READONLY is refused: \(error.code)") }
             } else if connection.pending.isEmpty {
                 throw MalformedReply(connection.input.bytes)
             } else {
-                take(reply, connection, now)
+                handleReply(reply, connection, now)
             }
         }
         connection.input.removeFirst(taken)
@@ -182,7 +183,7 @@ package final class LoadLoop {
         guard connection.state == .open else { return }
         let progress = connection.send()
         if progress == .broken { return drop(connection, "CONNECTION", Clock.now()) }
-        let awaits = progress == .partly
+        let awaits = progress == .partial
         if awaits != connection.awaitsWritable {
             connection.awaitsWritable = awaits
             poller.change(connection.socket, as: connection.index, forWriting: awaits)
@@ -192,14 +193,14 @@ package final class LoadLoop {
     /// Closes the connection. After a pause its client continues with the next endpoint.
     private func drop(_ connection: LoadConnection, _ code: String, _ now: UInt64) {
         connection.close()
-        abandon(connection, code, now)
+        failPendingOperations(connection, code, now)
         connection.endpoint = (connection.endpoint + 1) % addresses.count
         pause(connection, now)
     }
 
     /// Fails all pending operations, since they will get no replies.
-    private func abandon(_ connection: LoadConnection, _ code: String, _ now: UInt64) {
-        connection.answered = 0
+    private func failPendingOperations(_ connection: LoadConnection, _ code: String, _ now: UInt64) {
+        connection.answeredCount = 0
         while !connection.pending.isEmpty {
             var pending = connection.pending.removeFirst()
             pending.failure = Response.Failure(code: code, isIndefinite: true)
@@ -210,17 +211,17 @@ package final class LoadLoop {
     func pause(_ connection: LoadConnection, _ now: UInt64) {
         guard !connection.isPaused else { return }
         connection.isPaused = true
-        paused.append((connection, now + Clock.nanoseconds(settings.pause)))
+        pausedConnections.append((connection, now + Clock.nanoseconds(settings.pause)))
     }
 
-    private func resume(_ now: UInt64) {
-        while let first = paused.first, first.until <= now {
-            paused.removeFirst()
+    private func resumePausedConnections(_ now: UInt64) {
+        while let first = pausedConnections.first, first.until <= now {
+            pausedConnections.removeFirst()
             first.connection.isPaused = false
             if first.connection.state == .closed {
                 if isIssuing { open(first.connection, now) }
             } else {
-                offer(first.connection, now)
+                fillPipeline(first.connection, now)
                 flush(first.connection)
             }
         }
@@ -231,26 +232,26 @@ package final class LoadLoop {
     func becomeIdle(_ connection: LoadConnection) {
         guard !connection.isIdle else { return }
         connection.isIdle = true
-        idle.append(connection)
+        idleConnections.append(connection)
     }
 
-    private func issueDue(_ now: UInt64) {
+    private func issueDueOperations(_ now: UInt64) {
         guard isIssuing, let end = schedule.map({ _ in min(now, recorder.end) }) else { return }
-        while let next = schedule?.next, next <= end, let connection = idle.popFirst() {
+        while let next = schedule?.next, next <= end, let connection = idleConnections.popFirst() {
             connection.isIdle = false
             guard connection.state == .open, !connection.isFull else { continue }
-            guard issue(connection, intended: next, now) else { break }
+            guard issue(connection, dueAt: next, now) else { break }
             schedule?.advance()
             if !connection.isFull { becomeIdle(connection) }
-            if !connection.isDirty {
-                connection.isDirty = true
-                dirty.append(connection)
+            if !connection.needsFlush {
+                connection.needsFlush = true
+                connectionsToFlush.append(connection)
             }
         }
-        for connection in dirty {
-            connection.isDirty = false
+        for connection in connectionsToFlush {
+            connection.needsFlush = false
             flush(connection)
         }
-        dirty.removeAll(keepingCapacity: true)
+        connectionsToFlush.removeAll(keepingCapacity: true)
     }
 }

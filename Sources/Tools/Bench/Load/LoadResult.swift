@@ -77,7 +77,7 @@ package struct LoadOutcome: Sendable {
     let settings: LoadSettings
     package let result: LoadResult
     /// The start of the measurement, on `Clock`.
-    package let began: UInt64
+    package let startedAt: UInt64
     package let firstSuccess: UInt64?
     /// All successful operations, including those of the warm-up.
     package let completed: Int
@@ -86,7 +86,7 @@ package struct LoadOutcome: Sendable {
     /// The longest period without a success that ended after `moment`, and began before `end`.
     func longestGap(after moment: UInt64? = nil, before end: UInt64 = .max) -> Double {
         result.gaps.first {
-            $0.at + $0.seconds > Clock.seconds(from: began, to: moment ?? began) && $0.at < Clock.seconds(from: began, to: end)
+            $0.at + $0.seconds > Clock.seconds(from: startedAt, to: moment ?? startedAt) && $0.at < Clock.seconds(from: startedAt, to: end)
         }?.seconds ?? result.gaps.last?.seconds ?? 0
     }
 
@@ -96,7 +96,7 @@ package struct LoadOutcome: Sendable {
         guard let checkedKeys else { return sum }
         let expected = CheckedValues(size: settings.valueSize)
         for endpoint in endpoints {
-            var server = try Server(endpoint, settings.peer, timeout: 15)
+            var server = try Server(endpoint, settings.wireProtocol, timeout: 15)
             for batch in checkedKeys.batches(valueSize: settings.valueSize) {
                 func read() throws -> [[UInt8]?] {
                     try server.values(of: batch.map(settings.keys.text), isLocal: isLocal).map { try $0.get() }
@@ -104,7 +104,7 @@ package struct LoadOutcome: Sendable {
                 // Retry, since the leader may be changing.
                 var found = try? read()
                 for _ in 0..<3 where found == nil {
-                    server = try Server(endpoint, settings.peer, timeout: 15)
+                    server = try Server(endpoint, settings.wireProtocol, timeout: 15)
                     found = try? read()
                 }
                 let values = try found ?? read()

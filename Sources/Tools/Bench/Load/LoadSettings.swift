@@ -1,11 +1,11 @@
 /// The settings of a load: its operations, clients, servers and duration.
 package struct LoadSettings: Sendable {
-    package enum Peer: Sendable {
+    package enum WireProtocol: Sendable {
         case redis
         case etcd
     }
 
-    package var peer: Peer = .redis
+    package var wireProtocol: WireProtocol = .redis
     /// Clients are distributed round-robin over the endpoints. A client whose connection fails continues with the next endpoint.
     package var endpoints: [Endpoint]
     /// If set, all clients use the endpoint that it reports as the primary.
@@ -48,7 +48,7 @@ package struct LoadSettings: Sendable {
     /// How long a client pauses after an error, in seconds.
     package var pause = 0.02
     /// Whether the load waits for pending operations at its end.
-    package var drains = true
+    package var waitsForPendingAtEnd = true
     package var seed: UInt64 = 1
 
     package init(endpoints: [Endpoint], keys: KeySpace) {
@@ -63,11 +63,11 @@ package struct LoadSettings: Sendable {
         try require(valueSize >= (isChecked ? 20 : 0) && valueSize <= 512 << 20, "value-size: at most 512 MiB")
         try require(rate.map { $0 > 0 && $0 <= 1e7 } ?? true, "rate: above 0, at most ten million a second")
         try require(seconds > 0 && warmUp >= 0 && timeout > 0, "seconds and timeout: above 0")
-        try require(peer == .redis || pipeline == 1, "etcd's gateway takes one request at a time on a connection")
+        try require(wireProtocol == .redis || pipeline == 1, "etcd's gateway takes one request at a time on a connection")
         try require(
             !isChecked || isFill || (pipeline == 1 && keys.count >= clients), "a checked load has one write in flight per client")
-        try require(peer == .redis || command == nil, "etcd's gateway takes no Redis commands")
-        try require(!isBatched || (rate == nil && !mix.modifies), "batches need a closed loop without read-modify-writes")
+        try require(wireProtocol == .redis || command == nil, "etcd's gateway takes no Redis commands")
+        try require(!isBatched || (rate == nil && !mix.isReadModifyWrite), "batches need a closed loop without read-modify-writes")
         return self
     }
 
@@ -81,8 +81,8 @@ package struct LoadSettings: Sendable {
         settings.waitFor = 0
         settings.rate = nil
         // Both protocols get the same number of pending operations. etcd has no pipelining, so it needs more clients.
-        settings.clients = min(peer == .redis ? 16 : 256, keys.count)
-        settings.pipeline = peer == .redis ? max(1, min(16, 65_536 / max(1, settings.valueSize))) : 1
+        settings.clients = min(wireProtocol == .redis ? 16 : 256, keys.count)
+        settings.pipeline = wireProtocol == .redis ? max(1, min(16, 65_536 / max(1, settings.valueSize))) : 1
         settings.isChecked = false
         settings.warmUp = 0
         settings.seconds = 86_400
@@ -91,7 +91,7 @@ package struct LoadSettings: Sendable {
     }
 
     var dialect: Dialect {
-        switch peer {
+        switch wireProtocol {
         case .redis: .redis(RedisDialect(isReadOnly: isReadOnly))
         case .etcd: .etcd(EtcdDialect(endpoints[0].description))
         }

@@ -4,29 +4,30 @@ import DecreeRandomness
 package struct Mix: Hashable, Sendable, CustomStringConvertible {
     package let description: String
     /// The percentage of operations that are reads.
-    let reads: Double
+    let readPercent: Double
     /// Whether each write is a read-modify-write: it first reads the key and then writes it.
-    let modifies: Bool
+    let isReadModifyWrite: Bool
 
-    package static let set = Mix("set", reads: 0)
-    package static let get = Mix("get", reads: 100)
-    static let mostlyReads = Mix("ycsb-b", reads: 95)
+    package static let set = Mix("set", readPercent: 0)
+    package static let get = Mix("get", readPercent: 100)
+    static let mostlyReads = Mix("ycsb-b", readPercent: 95)
 
     private static let named = [
-        set, get, Mix("ycsb-a", reads: 50), mostlyReads, Mix("ycsb-c", reads: 100), Mix("ycsb-f", reads: 50, modifies: true),
+        set, get, Mix("ycsb-a", readPercent: 50), mostlyReads, Mix("ycsb-c", readPercent: 100),
+        Mix("ycsb-f", readPercent: 50, isReadModifyWrite: true),
     ]
 
-    private init(_ name: String, reads: Double, modifies: Bool = false) {
+    private init(_ name: String, readPercent: Double, isReadModifyWrite: Bool = false) {
         description = name
-        self.reads = reads
-        self.modifies = modifies
+        self.readPercent = readPercent
+        self.isReadModifyWrite = isReadModifyWrite
     }
 
     package init(_ text: String) throws(BenchFailure) {
         if let mix = Self.named.first(where: { $0.description == text }) {
             self = mix
         } else if let percent = Double(text), (0...100).contains(percent) {
-            self.init("\(text) % reads", reads: percent)
+            self.init("\(text) % reads", readPercent: percent)
         } else {
             let names = Self.named.map(\.description).joined(separator: ", ")
             throw .usage("'\(text)' is not a mix: use one of \(names), or a percentage of reads")
@@ -34,8 +35,8 @@ package struct Mix: Hashable, Sendable, CustomStringConvertible {
     }
 
     func draw(_ random: inout SplitMix64) -> OperationKind {
-        if reads == 100 || (reads > 0 && random.fraction() * 100 < reads) { return .read }
-        return modifies ? .readModifyWrite : .write
+        if readPercent == 100 || (readPercent > 0 && random.fraction() * 100 < readPercent) { return .read }
+        return isReadModifyWrite ? .readModifyWrite : .write
     }
 }
 

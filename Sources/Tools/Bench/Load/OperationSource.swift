@@ -2,7 +2,7 @@ import DecreeRandomness
 
 /// Chooses a load's next operation, and encodes its request.
 struct OperationSource {
-    struct Next {
+    struct PlannedOperation {
         let kind: OperationKind
         var request: Request
         let key: Int
@@ -16,14 +16,14 @@ struct OperationSource {
     private(set) var checkedKeys: CheckedKeys?
     private let checkedValues: CheckedValues?
     /// The next key of a fill, and the keys whose write has failed.
-    private var nextFilled = 0
-    private var again: [Int] = []
+    private var nextFillIndex = 0
+    private var keysToRetry: [Int] = []
     private var keyBytes: [UInt8]
     /// Each value of an unchecked load is a slice of these bytes, starting at a random offset.
     private var valueBytes: [UInt8]
 
     /// The number of different offsets at which a value may start.
-    private static let valueStarts = 4096
+    private static let valueOffsetCount = 4096
 
     init(_ settings: LoadSettings) {
         self.settings = settings
@@ -34,33 +34,34 @@ struct OperationSource {
         checkedValues = settings.isChecked ? CheckedValues(size: settings.valueSize) : nil
         valueBytes = []
         guard checkedValues == nil else { return }
-        valueBytes.reserveCapacity(settings.valueSize + Self.valueStarts)
+        valueBytes.reserveCapacity(settings.valueSize + Self.valueOffsetCount)
         // Printable, and nearly incompressible.
-        for _ in 0..<settings.valueSize + Self.valueStarts { valueBytes.append(UInt8(33 + random.number(below: 90))) }
+        for _ in 0..<settings.valueSize + Self.valueOffsetCount { valueBytes.append(UInt8(33 + random.number(below: 90))) }
     }
 
-    var isExhausted: Bool { settings.isFill && nextFilled >= keys.count && again.isEmpty }
+    var isExhausted: Bool { settings.isFill && nextFillIndex >= keys.count && keysToRetry.isEmpty }
 
     /// Chooses the client's next operation. Returns nil once a fill has written all its keys.
-    mutating func next(of client: Int, takesNewKey: Bool = false) -> Next? {
+    mutating func next(of client: Int, takesNewKey: Bool = false) -> PlannedOperation? {
         if !settings.isFill, let (key, number) = takesNewKey ? checkedKeys?.attemptNewKey() : checkedKeys?.attempt(of: client, &random) {
-            return Next(kind: .write, request: .set, key: key, number: number)
+            return PlannedOperation(kind: .write, request: .set, key: key, number: number)
         }
         guard !isExhausted else { return nil }
         let kind = settings.mix.draw(&random)
-        return Next(kind: kind, request: kind == .write ? .set : .get, key: settings.isFill ? nextFillKey() : keys.draw(&random), number: 1)
+        return PlannedOperation(
+            kind: kind, request: kind == .write ? .set : .get, key: settings.isFill ? nextFillKey() : keys.draw(&random), number: 1)
     }
 
     private mutating func nextFillKey() -> Int {
-        if let key = again.popLast() { return key }
-        nextFilled += settings.keysPerWrite
-        return nextFilled - settings.keysPerWrite
+        if let key = keysToRetry.popLast() { return key }
+        nextFillIndex += settings.keysPerWrite
+        return nextFillIndex - settings.keysPerWrite
     }
 
-    mutating func write(_ next: Next, _ dialect: Dialect, into queue: inout ByteQueue) {
+    mutating func write(_ next: PlannedOperation, _ dialect: Dialect, into queue: inout ByteQueue) {
         if let command = settings.command { return write(command, key: next.key, into: &queue) }
         if settings.keysPerWrite > 1 { return writeMSET(from: next.key, into: &queue) }
-        let start = next.request == .set && checkedValues == nil ? random.number(below: Self.valueStarts) : 0
+        let start = next.request == .set && checkedValues == nil ? random.number(below: Self.valueOffsetCount) : 0
         let keys = keys
         let size = settings.valueSize
         let source = checkedValues?.value(of: next.key, number: next.number) ?? valueBytes
@@ -102,7 +103,7 @@ struct OperationSource {
     }
 
     private mutating func writeValue(into queue: inout ByteQueue) {
-        let start = random.number(below: Self.valueStarts)
+        let start = random.number(below: Self.valueOffsetCount)
         valueBytes[start..<start + settings.valueSize].withUnsafeBufferPointer { queue.append(bulk: $0) }
     }
 
@@ -113,15 +114,15 @@ struct OperationSource {
         }
     }
 
-    mutating func succeeded(_ key: Int, _ number: Int) { checkedKeys?.acknowledge(key, number) }
+    mutating func recordSuccess(_ key: Int, _ number: Int) { checkedKeys?.acknowledge(key, number) }
 
-    mutating func failed(_ key: Int, of client: Int, isIndefinite: Bool) {
+    mutating func recordFailure(_ key: Int, of client: Int, isIndefinite: Bool) {
         if settings.isFill {
-            again.append(key)
+            keysToRetry.append(key)
         } else if isIndefinite {
-            checkedKeys?.giveUp(key, of: client)
+            checkedKeys?.replaceKey(key, of: client)
         } else {
-            checkedKeys?.refuse(key)
+            checkedKeys?.revertAttempt(key)
         }
     }
 }

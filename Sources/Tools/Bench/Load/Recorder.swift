@@ -9,7 +9,7 @@ package struct Recorder {
     private(set) var end: UInt64
     private let intervalLength: UInt64
 
-    private var totals = OperationKind.allCases.map { _ in LatencyHistogram() }
+    private var histogramsByKind = OperationKind.allCases.map { _ in LatencyHistogram() }
     /// For each kind, the successful operations that were answered between `start` and `end`.
     private var counts = OperationKind.allCases.map { _ in 0 }
     private var interval = LatencyHistogram()
@@ -31,28 +31,28 @@ package struct Recorder {
         lastSuccess = now
     }
 
-    package mutating func succeed(_ kind: OperationKind, intended: UInt64, at now: UInt64) {
-        let latency = now > intended ? now - intended : 0
+    package mutating func recordSuccess(_ kind: OperationKind, dueAt: UInt64, at now: UInt64) {
+        let latency = now > dueAt ? now - dueAt : 0
         interval.record(latency)
         successes += 1
         if firstSuccess == nil { firstSuccess = now }
-        if now > lastSuccess + Self.gapMin { note(gapUntil: now) }
+        if now > lastSuccess + Self.gapMin { record(gapUntil: now) }
         lastSuccess = now
-        guard now >= start, intended < end else { return }
-        totals[kind.rawValue].record(latency)
+        guard now >= start, dueAt < end else { return }
+        histogramsByKind[kind.rawValue].record(latency)
         if now <= end { counts[kind.rawValue] += 1 }
     }
 
-    package mutating func fail(_ code: String, at now: UInt64) {
+    package mutating func recordFailure(_ code: String, at now: UInt64) {
         intervalErrors += 1
         if now >= start { errors[code, default: 0] += 1 }
     }
 
-    mutating func miss(at now: UInt64) {
+    mutating func recordMissingKey(at now: UInt64) {
         if now >= start { missing += 1 }
     }
 
-    private mutating func note(gapUntil now: UInt64) {
+    private mutating func record(gapUntil now: UInt64) {
         guard now >= start else { return }
         gaps.append(.init(at: Clock.seconds(from: start, to: lastSuccess), seconds: Clock.seconds(now - lastSuccess)))
         gaps.sort { $0.seconds > $1.seconds }
@@ -60,7 +60,7 @@ package struct Recorder {
     }
 
     /// Closes the intervals that have ended by now. Returns the last new point, if there is one.
-    package mutating func roll(_ now: UInt64) -> LoadResult.Point? {
+    package mutating func closeElapsedIntervals(_ now: UInt64) -> LoadResult.Point? {
         guard now >= intervalStart + intervalLength else { return nil }
         while now >= intervalStart + intervalLength { closeInterval() }
         return points.last
@@ -79,14 +79,14 @@ package struct Recorder {
     }
 
     /// Ends the measurement early.
-    mutating func cut(_ now: UInt64) { end = min(end, max(now, start)) }
+    mutating func endEarly(_ now: UInt64) { end = min(end, max(now, start)) }
 
     package func result(unsent: Int, cpu: UInt64, now: UInt64) -> LoadResult {
         var finished = self
-        if now > lastSuccess + Self.gapMin { finished.note(gapUntil: now) }
+        if now > lastSuccess + Self.gapMin { finished.record(gapUntil: now) }
         let seconds = max(Clock.seconds(end - start), 1e-9)
         let operations = OperationKind.allCases.compactMap { kind -> LoadResult.Operation? in
-            let histogram = totals[kind.rawValue]
+            let histogram = histogramsByKind[kind.rawValue]
             guard histogram.count > 0 else { return nil }
             return LoadResult.Operation(
                 name: kind.name, count: counts[kind.rawValue], perSecond: Double(counts[kind.rawValue]) / seconds,

@@ -1,20 +1,20 @@
 /// The times at which an open loop sends its operations. They are evenly spaced, whatever the server does.
 package struct Schedule {
     package let start: UInt64
-    private let gap: Double
+    private let intervalNanoseconds: Double
     package private(set) var issued = 0
 
     package init(start: UInt64, rate: Double) {
         self.start = start
-        gap = Double(Clock.second) / rate
+        intervalNanoseconds = Double(Clock.second) / rate
     }
 
-    package var next: UInt64 { start + UInt64(Double(issued) * gap) }
+    package var next: UInt64 { start + UInt64(Double(issued) * intervalNanoseconds) }
 
     package mutating func advance() { issued += 1 }
 
     /// The number of operations that were due by `end` but were not sent.
-    package func due(until end: UInt64) -> Int {
-        end > start ? max(0, Int(Double(end - start) / gap) - issued) : 0
+    package func unsentCount(until end: UInt64) -> Int {
+        end > start ? max(0, Int(Double(end - start) / intervalNanoseconds) - issued) : 0
     }
 }

@@ -7,13 +7,13 @@ package struct Server {
     private let dialect: Dialect
     private let client: BlockingClient<BlockingSocket>
 
-    package init(_ endpoint: Endpoint, _ peer: LoadSettings.Peer = .redis, timeout: Double = 2) throws(BenchFailure) {
+    package init(_ endpoint: Endpoint, _ wireProtocol: LoadSettings.WireProtocol = .redis, timeout: Double = 2) throws(BenchFailure) {
         let address = try endpoint.resolved()
         do { client = BlockingClient(try BlockingSocket(address: address.bytes, seconds: timeout)) } catch {
             throw error.failure(at: endpoint)
         }
         self.endpoint = endpoint
-        dialect = peer == .redis ? .redis(RedisDialect()) : .etcd(EtcdDialect(endpoint.description))
+        dialect = wireProtocol == .redis ? .redis(RedisDialect()) : .etcd(EtcdDialect(endpoint.description))
     }
 
     /// Checks that each endpoint answers a PING. Otherwise throws an error of one line, since the figures would be worthless.
@@ -33,7 +33,7 @@ package struct Server {
 
     /// Sends encoded Redis commands as a pipeline, and skips over their replies, which may be long and nested. Returns the first reply's
     /// integer value or item count, and the total size of the replies.
-    func skim(_ requests: [[UInt8]]) throws(BenchFailure) -> (number: Int?, bytes: Int) {
+    func sendSkippingReplies(_ requests: [[UInt8]]) throws(BenchFailure) -> (number: Int?, bytes: Int) {
         var missing = requests.count
         var end = 0
         var (number, error): (Int?, String?)

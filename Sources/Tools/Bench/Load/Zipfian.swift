@@ -6,7 +6,7 @@ import Glibc
 struct Zipfian: Sendable {
     private static let skew = 0.99
     /// Scatters the popular ranks over the keys. It is a prime above any key count, so each rank maps to a different key.
-    private static let spread = 2_305_843_009_213_693_951
+    private static let scatterPrime = 2_305_843_009_213_693_951
 
     let count: Int
     private let alpha: Double
@@ -24,7 +24,7 @@ struct Zipfian: Sendable {
     }
 
     func draw(_ random: inout SplitMix64) -> Int {
-        let (high, low) = rank(random.fraction()).multipliedFullWidth(by: Self.spread)
+        let (high, low) = rank(random.fraction()).multipliedFullWidth(by: Self.scatterPrime)
         return count.dividingFullWidth((high, low)).remainder
     }
 

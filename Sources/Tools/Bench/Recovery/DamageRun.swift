@@ -27,17 +27,17 @@ final class DamageRun {
     }
 
     private var hasPeers: Bool { cluster.nodes.count > 1 }
-    private var formerCopy: String { cluster.directory + "/former" }
+    private var earlierCopyPath: String { cluster.directory + "/former" }
 
     func measure(_ plan: Plan, round: Int) throws -> Measurement {
         let outcome = try overwriteAfterCopy()
         guard let keys = outcome.checkedKeys else { throw BenchFailure("the load was not checked") }
         cluster.stop(node)
         let (key, found) = try chooseKey(of: keys, seed: options.seed &+ UInt64(round))
-        let targets = try found.isEmpty ? [FileDamage.blindTarget(in: cluster.data(node), former: formerCopy)] : found
+        let targets = try found.isEmpty ? [FileDamage.fallbackTarget(in: cluster.data(node), former: earlierCopyPath)] : found
         if plan.file + 1 < min(targets.count, Self.filesMax) { nextPlan = Plan(kind: plan.kind, file: plan.file + 1) }
         let target = targets[plan.file % targets.count]
-        let damage = try FileDamage(plan.kind, at: target, in: cluster.data(node), former: formerCopy)
+        let damage = try FileDamage(plan.kind, at: target, in: cluster.data(node), former: earlierCopyPath)
         // etcd refuses membership changes until the other members have been connected for 5 s. That wait must not count as repair time.
         if hasPeers { Clock.sleep(options.away) }
         var figures = try restart(DamageWatch(node: node, of: cluster, load: load, keys: keys, damagedKey: key))
@@ -56,7 +56,7 @@ final class DamageRun {
     /// Copies the node's files, and then overwrites keys. The copy provides the old bytes for simulating a lost write.
     private func overwriteAfterCopy() throws -> LoadOutcome {
         cluster.stop(node)
-        try FileManager.default.copyItem(atPath: cluster.data(node), toPath: formerCopy)
+        try FileManager.default.copyItem(atPath: cluster.data(node), toPath: earlierCopyPath)
         try cluster.start(node)
         try cluster.waitUntilWritable()
         let outcome = try load.run { control in

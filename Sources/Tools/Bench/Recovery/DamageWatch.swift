@@ -64,7 +64,7 @@ final class DamageWatch {
 
     /// Reads the keys, and returns a verdict for each, or nil for one that got an error. The result is nil if the whole request fails.
     private func verdicts(of batch: [Int]) -> [CheckedKeys.Verdict?]? {
-        let server = try? Server(cluster.driver.endpoints[node], load.peer, timeout: load.timeout)
+        let server = try? Server(cluster.driver.endpoints[node], load.wireProtocol, timeout: load.timeout)
         guard let answers = try? server?.values(of: batch.map(load.keys.text), isLocal: cluster.nodes.count > 1) else { return nil }
         return zip(batch, answers).map { key, answer in try? keys.verdict(key, holds: answer.get(), among: values) }
     }

@@ -21,7 +21,7 @@ package struct FileDamage {
 
     private let path: String
     /// The damaged bytes, by their offset.
-    private var written: [Int: Data] = [:]
+    private var damagedBytes: [Int: Data] = [:]
 
     /// Damages the target. `former` is an earlier copy of the directory.
     package init(_ kind: Kind, at target: Target, in directory: String, former: String) throws {
@@ -33,13 +33,13 @@ package struct FileDamage {
             switch kind {
             case .bit:
                 let last = min(offset + Self.searchBytes, present.count) - 1
-                written[offset] = Data(Array(present[offset..<last]) + [present[last] ^ 1])
-            case .lostWrite: written[start] = Self.block(of: earlier, at: start).prefix(present.count - start)
+                damagedBytes[offset] = Data(Array(present[offset..<last]) + [present[last] ^ 1])
+            case .lostWrite: damagedBytes[start] = Self.block(of: earlier, at: start).prefix(present.count - start)
             }
         }
         guard try !isOnDisk() else { throw BenchFailure("the damage would not change \(target.name): try another --seed") }
         let file = try FileHandle(forWritingTo: URL(fileURLWithPath: path))
-        for (offset, bytes) in written {
+        for (offset, bytes) in damagedBytes {
             try file.seek(toOffset: UInt64(offset))
             try file.write(contentsOf: bytes)
         }
@@ -58,7 +58,7 @@ package struct FileDamage {
     }
 
     /// The target for a server that compresses or encrypts its values: the middle changed block of the file with the most changed blocks.
-    package static func blindTarget(in directory: String, former: String) throws -> Target {
+    package static func fallbackTarget(in directory: String, former: String) throws -> Target {
         let changes = try files(in: directory).map { name in
             let present = try contents(of: "\(directory)/\(name)")
             let earlier = try contents(of: "\(former)/\(name)")
@@ -74,7 +74,7 @@ package struct FileDamage {
     /// Whether the file has all the damaged bytes.
     package func isOnDisk() throws -> Bool {
         let bytes = try Self.contents(of: path)
-        return written.allSatisfy { bytes.dropFirst($0.key).prefix($0.value.count) == $0.value }
+        return damagedBytes.allSatisfy { bytes.dropFirst($0.key).prefix($0.value.count) == $0.value }
     }
 
     private static func files(in directory: String) throws -> [String] {

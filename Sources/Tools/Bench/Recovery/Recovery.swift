@@ -77,7 +77,7 @@ package struct Recovery: ParsableArguments {
         try checkOptions()
         let plan = try RecoveryPlan(self, on: testbed)
         for line in plan.omissions { testbed.say(line) }
-        try plan.ownServer?.checkDirectory(on: testbed)
+        try plan.userServer?.checkDirectory(on: testbed)
         let relay = try distance.isEmpty ? nil : Relay.start(plan.drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
         defer { _ = try? relay?.stop() }
         return try measure(plan, on: testbed)

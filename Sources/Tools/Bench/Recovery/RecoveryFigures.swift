@@ -1,10 +1,10 @@
 /// Selects the figures of the recovery benchmark that its summary and the docs show.
 package struct RecoveryFigures {
     /// One scenario at one size. Which system restarts first can depend on the size, so each is shown.
-    private struct Case {
+    private struct TimedScenario {
         let scenario: Recovery.Scenario
         let title: String
-        let meaning: String
+        let caption: String
         let figure: String
         let findings: [Finding]
 
@@ -16,7 +16,7 @@ package struct RecoveryFigures {
     package init(report: FindingReport) { self.report = report }
 
     /// The scenarios that get a bar chart, and the figure that each chart shows.
-    static let timed: [(scenario: Recovery.Scenario, title: String, meaning: String, figure: String)] = [
+    static let timed: [(scenario: Recovery.Scenario, title: String, caption: String, figure: String)] = [
         (.leader, "Leader killed", "no writes for", "outage"),
         (.frozen, "Leader frozen", "no writes for", "outage"),
         (.all, "All killed", "first write after", "first write"),
@@ -64,7 +64,7 @@ package struct RecoveryFigures {
                 let name = timed.findings.first { $0.system == system }?.setup?.label ?? system
                 return times.isEmpty ? nil : BarChart.Bar(name: name, values: times, unit: .seconds, isHighlighted: system == "Decree")
             }
-            return BarChart.Panel(title: "\(timed.title): \(timed.meaning)", bars: bars)
+            return BarChart.Panel(title: "\(timed.title): \(timed.caption)", bars: bars)
         }
         let rounds = panels.flatMap(\.bars).map(\.values.count)
         let medians = rounds.max().flatMap {
@@ -76,12 +76,12 @@ package struct RecoveryFigures {
     }
 
     /// The timed scenarios at each size. The control server is left out: it may lose writes, so its times are not comparable.
-    private var cases: [Case] {
-        Self.timed.flatMap { scenario, title, meaning, figure in
+    private var cases: [TimedScenario] {
+        Self.timed.flatMap { scenario, title, caption, figure in
             let all = findings(scenario).filter { $0.setup?.isControl != true }
             return all.map(\.variant).distinct.map { variant in
                 let found = all.filter { $0.variant == variant }
-                return Case(scenario: scenario, title: title + size(of: found), meaning: meaning, figure: figure, findings: found)
+                return TimedScenario(scenario: scenario, title: title + size(of: found), caption: caption, figure: figure, findings: found)
             }
         }
     }

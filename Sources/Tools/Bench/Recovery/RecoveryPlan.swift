@@ -11,7 +11,7 @@ struct RecoveryPlan {
 
     private let options: Recovery
     /// The server of `--server`.
-    let ownServer: CommandDriver?
+    let userServer: CommandDriver?
     private(set) var scenarios: [Recovery.Scenario] = []
     private(set) var drivers: [any SystemDriver] = []
     /// The lines that say what is left out, and why.
@@ -19,12 +19,12 @@ struct RecoveryPlan {
 
     init(_ options: Recovery, on testbed: Testbed) throws {
         self.options = options
-        ownServer = try options.server.driver(defaultPort: options.systems.port + 6)
+        userServer = try options.server.driver(defaultPort: options.systems.port + 6)
         scenarios = options.scenarios.isEmpty ? defaultScenarios : options.scenarios.distinct
         if scenarios.contains(.power) { try checkPowerCut(on: testbed) }
-        let single: [any SystemDriver] = [ownServer, CommandDriver.control(port: options.systems.port + 5)].compactMap(\.self)
+        let single: [any SystemDriver] = [userServer, CommandDriver.control(port: options.systems.port + 5)].compactMap(\.self)
         let all = try knownSystems(on: testbed) + single
-        try require(all.count { $0.name == ownServer?.name } <= 1, "server-name: another system has that name: choose a different one")
+        try require(all.count { $0.name == userServer?.name } <= 1, "server-name: another system has that name: choose a different one")
         drivers = all.filter { driver in scenarios.contains { $0.applies(to: driver) } }
         let unused = scenarios.filter { scenario in !drivers.contains { $0.isDurable && scenario.applies(to: $0) } }
         let reason =
@@ -47,7 +47,7 @@ struct RecoveryPlan {
     }
 
     private var defaultScenarios: [Recovery.Scenario] {
-        if ownServer != nil { return [.all, .power, .damage] }
+        if userServer != nil { return [.all, .power, .damage] }
         return options.quick ? [.power, .leader] : Recovery.Scenario.allCases
     }
 
@@ -68,7 +68,7 @@ struct RecoveryPlan {
             return [DecreeDriver(program: testbed.program, port: named.port, roundTrips: roundTrips)]
         }
         if named.areDefault {
-            guard ownServer == nil else { return [] }
+            guard userServer == nil else { return [] }
             named.systems = Systems.withFailoverVariants(options.quick ? ["decree", "etcd", "valkey"] : named.systems)
         }
         return try named.drivers(on: testbed, allowsFailoverVariants: true)

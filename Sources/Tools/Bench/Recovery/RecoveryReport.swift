@@ -11,7 +11,7 @@ struct RecoveryReport {
     /// The text beside each system's bars, by the system's name.
     private var labels: [String: String] = [:]
     private var report: FindingReport
-    private var breakdowns: [String] = []
+    private var abortedTrialLines: [String] = []
     private var warnings: [String]
 
     init(options: Recovery, plan: RecoveryPlan, testbed: Testbed) throws {
@@ -31,7 +31,7 @@ struct RecoveryReport {
             title: "Crash recovery", subtitle: Testbed.subtitle(rounds: options.rounds),
             sections: scenarios.map { Self.section($0, options) },
             notes: legend + testbed.notes + (roundTrips.isEmpty ? [] : ["A relay puts round trips of \(roundTrips) ms between the nodes."])
-                + drivers.map { "\($0.name): \($0.guarantee)" + ($0.isDurable ? " \($0.recovery)" : "") })
+                + drivers.map { "\($0.name): \($0.guaranteeNote)" + ($0.isDurable ? " \($0.recovery)" : "") })
         let command = (["decree"] + CommandLine.arguments.dropFirst().map(Self.quoted)).joined(separator: " ")
         report.origin = [try machine.description(drivers.filter(\.isDurable)), "\(Date().ISO8601Format()): \(command)"]
     }
@@ -46,18 +46,18 @@ struct RecoveryReport {
         report.add(measured, "\(trial.scenario)", system, size: trial.scenario.restartsAll ? trial.keys : nil, round: trial.round)
         if let warning = measured.warning { warnings.append("\(system) (\(trial.scenario), round \(trial.round)): \(warning)") }
         if case .failure(let error) = result {
-            breakdowns.append("\(system) did not finish the scenario \(trial.scenario), and its writes are not checked: \(error)")
+            abortedTrialLines.append("\(system) did not finish the scenario \(trial.scenario), and its writes are not checked: \(error)")
             return "not finished: \(error)"
         }
-        if trial.scenario == .damage { return "\(measured.variant): \(Self.harm(in: measured.figures))" }
+        if trial.scenario == .damage { return "\(measured.variant): \(Self.damageSummary(in: measured.figures))" }
         let first = measured.figures[0]
-        return "\(first.name) \(first.unit.text(first.value)); \(Self.losses(in: measured.figures))"
+        return "\(first.name) \(first.unit.text(first.value)); \(Self.lossSummary(in: measured.figures))"
     }
 
     /// The report of the trials so far.
     var current: FindingReport {
         var current = report
-        current.heading = breakdowns + drivers.flatMap(verdicts) + warnings
+        current.heading = abortedTrialLines + drivers.flatMap(verdicts) + warnings
         let chart = RecoveryFigures(report: report).chart
         current.chart = chart.panels.isEmpty ? nil : chart
         return current
@@ -71,10 +71,10 @@ struct RecoveryReport {
             let remark =
                 findings.figures("lost writes").allSatisfy(\.isAllowed)
                 ? " (as it has to: it syncs once a second)" : " (but it has to lose some in each cut: do not trust this power cut)"
-            lines.append("\(driver.name): \(Self.losses(in: figures))" + (driver.isDurable ? "" : remark))
+            lines.append("\(driver.name): \(Self.lossSummary(in: figures))" + (driver.isDurable ? "" : remark))
         }
         let damaged = findings.figures("wrong answers").count
-        if damaged > 0 { lines.append("\(driver.name), \(damaged) damaged files: \(Self.harm(in: figures))") }
+        if damaged > 0 { lines.append("\(driver.name), \(damaged) damaged files: \(Self.damageSummary(in: figures))") }
         return lines
     }
 
@@ -84,13 +84,13 @@ struct RecoveryReport {
             ? word : "'" + word.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
     }
 
-    private static func harm(in figures: [Figure]) -> String {
+    private static func damageSummary(in figures: [Figure]) -> String {
         ["wrong answers", "refused reads", "exits", "never sound"].map { name in
             "\(headings[name] ?? name) \(figures.filter { $0.name == name }.summary ?? "0")"
         }.joined(separator: ", ")
     }
 
-    private static func losses(in figures: [Figure]) -> String {
+    private static func lossSummary(in figures: [Figure]) -> String {
         func sum(_ name: String) -> String { figures.filter { $0.name == name }.summary ?? "0" }
         return "\(sum("lost writes")) of \(sum("acknowledged")) acknowledged writes lost, \(sum("wrong values")) wrong"
     }
@@ -105,7 +105,7 @@ struct RecoveryReport {
         ]
         return switch scenario {
         case .all: ["one node: the time that a single killed node needs to restart and catch up."]
-        case .power: [SyncedTree.limits]
+        case .power: [SyncedTree.limitationsNote]
         case .leader, .frozen: [outage, "at its return: the outage when the former leader comes back.", latency]
         case .follower: follower
         case .wiped:

@@ -39,10 +39,10 @@ final class RecoveryRun {
             case .rolling: try restartInTurn()
             case .damage: preconditionFailure("a trial of damage has a plan for a DamageRun")
             }
-        guard !events.isEmpty, let outcome = outcomes.last else { return Measurement(figures + (try check())) }
-        let marks = events.map { Plot.Mark(at: Clock.seconds(from: outcome.began, to: $0.moment), text: $0.text) }
+        guard !events.isEmpty, let outcome = outcomes.last else { return Measurement(figures + (try verifyWrites())) }
+        let marks = events.map { Plot.Mark(at: Clock.seconds(from: outcome.startedAt, to: $0.moment), text: $0.text) }
         var measured = Measurement(
-            figures + [Figure("failed", outcome.result.errorCount)] + (try check()), errors: outcome.result.errors,
+            figures + [Figure("failed", outcome.result.errorCount)] + (try verifyWrites()), errors: outcome.result.errors,
             timeline: outcome.result.timeline, marks: marks)
         measured.warning = warning
         return measured
@@ -62,12 +62,12 @@ final class RecoveryRun {
         try run(load) { control in
             Clock.sleep(0.5)
             if control.completedCount == 0 { try stallSyncsUnderLoad(control) }
-            note("cut")
+            recordEvent("cut")
             try cluster.cutPower()
             control.preserveKeys()
             // The restart is timed without the load, as after a kill.
             control.completedMax = 0
-            note("started")
+            recordEvent("started")
             figures = try restartAll()
             control.completedMax = .max
             Clock.sleep(0.5)
@@ -78,13 +78,13 @@ final class RecoveryRun {
     /// Stalls the disks before the processes are killed, so that a server that replies before its sync ends has time to reply. A replica
     /// that is one sync ahead would still have those writes. So the last syncs of all nodes are released together, in a few steps.
     private func stallSyncsUnderLoad(_ control: LoadControl) throws {
-        note("syncs run")
+        recordEvent("syncs run")
         cluster.disk?.releaseSyncs()
         try cluster.wait("a write") { control.completedCount > 0 }
         let latency = Double(load.clients) / max(1, control.rate { Clock.sleep(1) })
         // On a slow machine, the nodes need longer to reach their next sync.
         let step = min(max(0.1, 4 * latency), 1)
-        note("syncs stall")
+        recordEvent("syncs stall")
         for seconds in [step, step, 3 * step] {
             cluster.disk?.holdLaterSyncs()
             Clock.sleep(seconds)
@@ -125,19 +125,19 @@ final class RecoveryRun {
         let outcome = try runOpenLoop { probe in
             Clock.sleep(3)
             let leader = try cluster.leader()
-            note(isFrozen ? "frozen" : "killed")
+            recordEvent(isFrozen ? "frozen" : "killed")
             if isFrozen {
                 try cluster.freeze(leader) { try waitForFailover(probe) }
-                note("continued")
+                recordEvent("continued")
             } else {
                 cluster.kill([leader])
                 if cluster.driver.failsOver { try waitForFailover(probe) }
-                note("started")
+                recordEvent("started")
                 try cluster.start(leader)
             }
             Clock.sleep(4)
         }
-        let before = outcome.result.timeline.filter { $0.at + load.interval < Clock.seconds(from: outcome.began, to: events[0].moment) }
+        let before = outcome.result.timeline.filter { $0.at + load.interval < Clock.seconds(from: outcome.startedAt, to: events[0].moment) }
         warning = Overload.warning(in: before, rate: options.rate, roundTrip: cluster.driver.longestRoundTrip)
         let returned = cluster.driver.failsOver ? events[1].moment : .max
         let pause = cluster.driver.failsOver ? [Figure("at its return", outage(after: returned), .seconds)] : []
@@ -159,12 +159,12 @@ final class RecoveryRun {
             Clock.sleep(1)
             let undisturbed = control.rate { Clock.sleep(3) }
             let node = try cluster.follower()
-            let missed = try keepAway(node, isWiped: isWiped, control)
-            note("started")
+            let missed = try keepDown(node, isWiped: isWiped, control)
+            recordEvent("started")
             var meanwhile = 0.0
             func catchUp() throws {
                 meanwhile = try control.rate { try cluster.waitUntilCurrent(node) }
-                note("current")
+                recordEvent("current")
             }
             if isWiped {
                 try cluster.driver.replace(node, in: cluster, meanwhile: catchUp)
@@ -186,9 +186,9 @@ final class RecoveryRun {
     }
 
     /// Kills a node, and keeps it down for the same number of writes and the same time in every system. Returns the missed writes.
-    private func keepAway(_ node: Int, isWiped: Bool, _ control: LoadControl) throws -> Int {
+    private func keepDown(_ node: Int, isWiped: Bool, _ control: LoadControl) throws -> Int {
         control.preserveKeys()
-        note("killed")
+        recordEvent("killed")
         cluster.kill([node])
         let before = control.completedCount
         control.completedMax = before + options.missed
@@ -219,7 +219,7 @@ final class RecoveryRun {
 
     private func killAtRandom(seed: UInt64) throws -> [Figure] {
         var random = SplitMix64(seed: seed)
-        let outcome = try runProbed(load) { _ in
+        let outcome = try runWithProbe(load) { _ in
             let end = Clock.now() + Clock.nanoseconds(options.killSeconds)
             while Clock.now() < end {
                 Clock.sleep(0.5 + 2 * random.fraction())
@@ -241,7 +241,7 @@ final class RecoveryRun {
         let result = try runOpenLoop { _ in
             Clock.sleep(2)
             for node in cluster.nodes {
-                note("stop \(node + 1)")
+                recordEvent("stop \(node + 1)")
                 cluster.stop(node)
                 try cluster.start(node)
                 try cluster.waitUntilCurrent(node)
@@ -254,7 +254,7 @@ final class RecoveryRun {
         ]
     }
 
-    private func note(_ event: String) { events.append((Clock.now(), event)) }
+    private func recordEvent(_ event: String) { events.append((Clock.now(), event)) }
 
     // MARK: Loads
 
@@ -276,12 +276,12 @@ final class RecoveryRun {
     private func runOpenLoop(during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
         var open = load
         open.rate = options.rate
-        return try runProbed(open, during: body)
+        return try runWithProbe(open, during: body)
     }
 
     /// Runs `load` together with a probe that always has a free connection, and so notices when the system accepts writes again. The load's
     /// own clients may all be stuck on requests to a dead leader, in etcd for 7 s.
-    private func runProbed(_ load: LoadSettings, during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
+    private func runWithProbe(_ load: LoadSettings, during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
         var probe = try sideLoad("ap", clients: 128)
         probe.timeout = 1 + 2 * cluster.driver.longestRoundTrip
         probe.rate = 100 / probe.timeout
@@ -309,7 +309,7 @@ final class RecoveryRun {
         outcomes.map { $0.longestGap(after: start, before: end) }.min() ?? 0
     }
 
-    private func check() throws -> [Figure] {
+    private func verifyWrites() throws -> [Figure] {
         try cluster.waitUntilWritable()
         let driver = cluster.driver
         let endpoints = caughtUpNode.map { [driver.endpoints[$0]] } ?? driver.writableEndpoints.suffix(1)

@@ -28,7 +28,7 @@ struct ServerOptions: ParsableArguments {
         try require((1...65_535).contains(serverPort ?? defaultPort), "server-port: 1 to 65535")
         let driver = CommandDriver(
             name: name, words: try Self.words(of: server), port: serverPort ?? defaultPort,
-            guarantee: "A write counts once the only server has answered it (\(server)).", isDurable: true)
+            guaranteeNote: "A write counts once the only server has answered it (\(server)).", isDurable: true)
         try require(
             Program.path(of: driver.program) != nil, "server: '\(driver.program)' is not an executable: install it, or give its path")
         return driver

@@ -35,7 +35,7 @@ struct Axis {
     }
 
     /// The position of a value, from 0 at the low end to 1 at the high end.
-    func share(_ value: Double) -> Double {
+    func fraction(_ value: Double) -> Double {
         let from = position(low)
         let to = position(high)
         return min(1, max(0, (position(value) - from) / (to - from)))

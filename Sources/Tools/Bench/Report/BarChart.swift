@@ -58,9 +58,9 @@ package struct BarChart {
     private static let characterWidth: Double = 0.55
     private static let fontSize: Double = 13
     /// Longer names go above their bars, since they would leave too little width for them.
-    private static let besideNameLengthMax: Int = 26
+    private static let inlineNameLengthMax: Int = 26
 
-    private var longestName: Int { panels.flatMap(\.bars).map(\.name.count).max() ?? 0 }
+    private var longestNameLength: Int { panels.flatMap(\.bars).map(\.name.count).max() ?? 0 }
 
     package var svg: String {
         var top = Self.margin
@@ -96,7 +96,7 @@ package struct BarChart {
             return [panel.title]
                 + panel.bars.map { bar in
                     let length = longest > 0 ? max(1, Int((40 * bar.values.median / longest).rounded())) : 1
-                    let blanks = String(repeating: " ", count: longestName - bar.name.count)
+                    let blanks = String(repeating: " ", count: longestNameLength - bar.name.count)
                     return "  \(bar.name)\(blanks) \(String(repeating: "█", count: length)) \(bar.label)"
                 }
         }
@@ -122,10 +122,10 @@ package struct BarChart {
     /// Returns the SVG elements of a panel, and moves `top` below it.
     private func draw(_ panel: Panel, top: inout Double) -> [String] {
         let axis = Axis((sharesScale ? panels.flatMap(\.bars) : panel.bars).flatMap(\.extent), .linear, label: Text.short)
-        let nameLength = panels.flatMap(\.bars).map(\.name.count).filter { $0 <= Self.besideNameLengthMax }.max() ?? 0
+        let nameLength = panels.flatMap(\.bars).map(\.name.count).filter { $0 <= Self.inlineNameLengthMax }.max() ?? 0
         let origin = Self.margin + Double(nameLength) * Self.fontSize * Self.characterWidth + 10
         let right = Self.width - Self.margin
-        func x(_ value: Double?) -> Double { origin + axis.share(value ?? 0) * (right - Self.valueWidth - origin) }
+        func x(_ value: Double?) -> Double { origin + axis.fraction(value ?? 0) * (right - Self.valueWidth - origin) }
         var parts = Self.paragraph(panel.title, #"font-weight="600""#, top: &top)
         for bar in panel.bars {
             let isNameAbove = bar.name.count > nameLength

@@ -92,7 +92,7 @@ package struct FindingReport: Encodable {
     }
 
     package var text: String {
-        let tables = filled.map { "\($0.title)\n" + Text.table(table($0, $1, showsErrors: true)) }
+        let tables = nonEmptySections.map { "\($0.title)\n" + Text.table(table($0, $1, showsErrors: true)) }
         let head = [heading, chart?.lines ?? [], origin].filter { !$0.isEmpty }.map { $0.joined(separator: "\n") + "\n" }
         return (head + tables + (notes.isEmpty ? [] : ["Notes\n" + notes.map { "- \($0)\n" }.joined()])).joined(separator: "\n")
     }
@@ -100,7 +100,7 @@ package struct FindingReport: Encodable {
     package var json: String { JSON.text(self) }
 
     package var html: String {
-        let tables: [String] = filled.map { section, rows in
+        let tables: [String] = nonEmptySections.map { section, rows in
             // The errors go into a list. As a column, they would make the table wider than the window.
             let errors = rows.filter { !$0.errors.isEmpty }.map { "Errors of \(Self.name($0[0])): \(Text.errors($0.errors))" }
             let parts = [HTML.table(table(section, rows, showsErrors: false))] + (errors.isEmpty ? [] : [HTML.list(errors)])
@@ -120,7 +120,7 @@ package struct FindingReport: Encodable {
     // Tables
 
     /// The sections that have findings.
-    private var filled: [(Section, [Row])] {
+    private var nonEmptySections: [(Section, [Row])] {
         sections.map { section in
             let found = findings.filter { $0.scenario == section.scenario }
             return (

@@ -41,8 +41,8 @@ package struct Plot {
     private static let (width, height) = (520.0, 260.0)
     private static let (left, right, top, bottom) = (72.0, 28.0, 14.0, 50.0)
 
-    private func x(_ value: Double) -> Double { Self.left + xAxis.share(value) * (Self.width - Self.left - Self.right) }
-    private func y(_ value: Double) -> Double { Self.height - Self.bottom - yAxis.share(value) * (Self.height - Self.top - Self.bottom) }
+    private func x(_ value: Double) -> Double { Self.left + xAxis.fraction(value) * (Self.width - Self.left - Self.right) }
+    private func y(_ value: Double) -> Double { Self.height - Self.bottom - yAxis.fraction(value) * (Self.height - Self.top - Self.bottom) }
 
     var html: String {
         """

@@ -26,11 +26,11 @@ struct LargeScenario {
                     switch step.action {
                     case .fill(let commands):
                         for first in stride(from: 0, to: count, by: 1000) {
-                            _ = try server.skim(commands(first..<min(first + 1000, count)).map(Reply.request))
+                            _ = try server.sendSkippingReplies(commands(first..<min(first + 1000, count)).map(Reply.request))
                         }
                         return 0
                     case .send(let words, let expected):
-                        let (number, bytes): (Int?, Int) = try server.skim([Reply.request(words)])
+                        let (number, bytes): (Int?, Int) = try server.sendSkippingReplies([Reply.request(words)])
                         guard expected == nil || number == expected else { throw BenchFailure("\(step.name) answers \(number ?? 0)") }
                         return bytes
                     case .dump:
@@ -38,7 +38,7 @@ struct LargeScenario {
                         return dump.count
                     case .restore:
                         let words = ["RESTORE", "a:other", "0"].map { Array($0.utf8) } + [dump, Array("REPLACE".utf8)]
-                        return try server.skim([Reply.strings(words).bytes(as: .resp2)]).bytes
+                        return try server.sendSkippingReplies([Reply.strings(words).bytes(as: .resp2)]).bytes
                     }
                 }
                 record("\(key.type): \(step.name)", row)

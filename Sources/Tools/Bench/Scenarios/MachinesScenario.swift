@@ -15,7 +15,7 @@ package struct MachinesScenario {
     package static let gain: String = "gain"
     package static let quota: String = "share of a core"
     /// The fraction of all cores that the nodes may use together. The load generators need the rest.
-    private static let nodesShareMax: Double = 0.6
+    private static let totalCPUShareMax: Double = 0.6
 
     private typealias Load = (name: String, mix: Mix, pipeline: Int)
 
@@ -23,14 +23,14 @@ package struct MachinesScenario {
     private static let clientsPerNode: Int = 32
     /// Each figure is the median of this many runs.
     private static let runCount: Int = 5
-    private static let portsOfThreeNodes: Int = 20
+    private static let baselinePortCount: Int = 20
 
     package static func rowName(_ load: String, isBaseline: Bool) -> String { "\(load), \(isBaseline ? "three nodes" : "all nodes")" }
 
     func run(nodes count: Int) throws {
         let share = share(ofEach: count)
         let three = try filledCluster(nodes: 3, port: driver.port, share: share)
-        let all = try filledCluster(nodes: count, port: driver.port + Self.portsOfThreeNodes, share: share)
+        let all = try filledCluster(nodes: count, port: driver.port + Self.baselinePortCount, share: share)
         for load in Self.loads {
             // The clusters take turns, so that a change in this machine's speed is not mistaken for a gain.
             let turns = try (0..<Self.runCount).map { (try measure(load, on: three, run: $0), try measure(load, on: all, run: $0)) }
@@ -48,7 +48,7 @@ package struct MachinesScenario {
     /// The fraction of a core that each node gets. Nil if there is no quota.
     private func share(ofEach count: Int) -> Double? {
         guard options.quota > 0 else { return nil }
-        let share = min(options.quota / 100, Self.nodesShareMax * Double(ProcessInfo.processInfo.activeProcessorCount) / Double(count))
+        let share = min(options.quota / 100, Self.totalCPUShareMax * Double(ProcessInfo.processInfo.activeProcessorCount) / Double(count))
         do {
             _ = try ControlGroup(.cpu(share: share))
             return share

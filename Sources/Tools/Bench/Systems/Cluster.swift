@@ -71,7 +71,7 @@ package final class Cluster {
     }
 
     private static func requireFree(_ endpoint: Endpoint, for driver: any SystemDriver) throws(BenchFailure) {
-        guard (try? Server(endpoint, driver.peer, timeout: 1)) != nil else { return }
+        guard (try? Server(endpoint, driver.wireProtocol, timeout: 1)) != nil else { return }
         throw BenchFailure("\(endpoint), for \(driver.name), is in use: stop what listens there, or name other ports with --port")
     }
 
@@ -174,7 +174,7 @@ package final class Cluster {
     }
 
     private func write(through endpoint: Endpoint) throws {
-        let server = try Server(endpoint, driver.peer, timeout: 2 + 4 * driver.longestRoundTrip)
+        let server = try Server(endpoint, driver.wireProtocol, timeout: 2 + 4 * driver.longestRoundTrip)
         try server.set("a-ready", "1")
         // A replica that has just copied all data acknowledges no sync until it has rewritten its append-only file.
         if let wait = driver.replicaWait { try server.wait(wait) } else { try server.set("b-ready", "1") }

@@ -7,10 +7,10 @@ struct CommandDriver: SystemDriver {
     /// `{dir}` stands for the data directory, and `{port}` for the port. Variables such as `A=1` may come first.
     let words: [String]
     let port: Int
-    let guarantee: String
+    let guaranteeNote: String
     let isDurable: Bool
     let recovery = "There is no failover: the benchmark restarts the server at once, from its own files."
-    let failover: String? = nil
+    let failoverLabel: String? = nil
     /// Nil, so that the program is not run with `--version`, which an unknown program might misinterpret.
     let product: String? = nil
     let mustDetectDamage = true
@@ -23,7 +23,7 @@ struct CommandDriver: SystemDriver {
         return CommandDriver(
             name: "\(name), everysec", words: [program] + place + ["--appendonly", "yes", "--appendfsync", "everysec", "--save", ""],
             port: port,
-            guarantee: "The only server syncs once a second (appendfsync everysec). Its losses show that the power cut works.",
+            guaranteeNote: "The only server syncs once a second (appendfsync everysec). Its losses show that the power cut works.",
             isDurable: false)
     }
 

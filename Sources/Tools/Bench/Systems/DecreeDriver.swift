@@ -23,9 +23,9 @@ struct DecreeDriver: SystemDriver {
     }
 
     let name: String = "Decree"
-    let guarantee: String = "A write is synced on two of three nodes before it is answered (Multi-Paxos). Reads are linearizable."
+    let guaranteeNote: String = "A write is synced on two of three nodes before it is answered (Multi-Paxos). Reads are linearizable."
     let recovery: String = "The other nodes elect a new leader. A restarted node fetches the entries that it lacks, or a snapshot."
-    let failover: String? = "timeout 306 ms"
+    let failoverLabel: String? = "timeout 306 ms"
     let mustDetectDamage = true
     /// A node writes its tables at this interval.
     let writeDeferralSeconds: Double = 5
@@ -113,7 +113,7 @@ struct DecreeDriver: SystemDriver {
 
     func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {
         try cluster.start(node)
-        let words = ["replace", "--endpoint", "\(endpoints[try helper(for: node)])", "--node", "dc\(node + 1)", "--wait", "3600"]
+        let words = ["replace", "--endpoint", "\(endpoints[try otherLiveNode(for: node)])", "--node", "dc\(node + 1)", "--wait", "3600"]
         try cluster.run(words) { _ in try meanwhile() }
     }
 

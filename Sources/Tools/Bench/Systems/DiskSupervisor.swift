@@ -21,7 +21,7 @@ package final class DiskSupervisor {
     private final class Shared: Sendable {
         let totals = Mutex(Totals())
         /// A sync that begins after this moment is held back.
-        let heldFrom = Atomic(UInt64.max)
+        let holdSyncsAfter = Atomic(UInt64.max)
         let files: Mutex<SyncedTree>
 
         init(directories: [String]) throws { files = Mutex(try SyncedTree(roots: directories)) }
@@ -60,9 +60,9 @@ package final class DiskSupervisor {
     package func launch<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value { try launcher.run(body) }
 
     /// Lets the syncs that have begun finish, and blocks all later ones. A power cut reverts the data of the blocked syncs.
-    package func holdLaterSyncs() { shared.heldFrom.store(Clock.now(), ordering: .relaxed) }
+    package func holdLaterSyncs() { shared.holdSyncsAfter.store(Clock.now(), ordering: .relaxed) }
 
-    func releaseSyncs() { shared.heldFrom.store(.max, ordering: .relaxed) }
+    func releaseSyncs() { shared.holdSyncsAfter.store(.max, ordering: .relaxed) }
 
     /// Ends the supervision, and leaves only what was synced in the directories. The processes must have ended.
     package func cutPower() throws {
@@ -77,25 +77,25 @@ package final class DiskSupervisor {
         var waiting: Deque<(call: file_call, since: UInt64)> = []
         while !control.isStopping {
             let now = Clock.now()
-            let heldFrom = shared.heldFrom.load(ordering: .relaxed)
-            while let sync = waiting.first, sync.since <= heldFrom, sync.since + delay <= now {
+            let holdSyncsAfter = shared.holdSyncsAfter.load(ordering: .relaxed)
+            while let sync = waiting.first, sync.since <= holdSyncsAfter, sync.since + delay <= now {
                 waiting.removeFirst()
                 shared.totals.withLock { totals in
                     totals.count += 1
                     totals.nanoseconds += now - sync.since
                 }
-                shared.files.withLock { $0.noteSync(of: sync.call.link) }
+                shared.files.withLock { $0.recordSync(of: sync.call.procPath) }
                 release_call(listener, sync.call.id)
             }
             let due: UInt64 =
-                waiting.first.map { $0.since <= heldFrom ? $0.since + delay : now + Clock.second / 500 } ?? now + Clock.second / 20
+                waiting.first.map { $0.since <= holdSyncsAfter ? $0.since + delay : now + Clock.second / 500 } ?? now + Clock.second / 20
             var call = file_call()
             guard poller.wait(nanoseconds: due - min(due, Clock.now())) > 0, receive_call(listener, &call) == 0 else { continue }
             if call.is_sync {
                 waiting.append((call, Clock.now()))
                 shared.totals.withLock { $0.concurrentMax = max($0.concurrentMax, waiting.count) }
             } else {
-                shared.files.withLock { $0.file(at: call.link)?.keep(from: call.start, count: Int(call.length)) }
+                shared.files.withLock { $0.file(at: call.procPath)?.saveSyncedBytes(from: call.start, count: Int(call.length)) }
                 release_call(listener, call.id)
             }
         }
@@ -103,7 +103,7 @@ package final class DiskSupervisor {
 }
 
 extension file_call {
-    fileprivate var link: String { "/proc/\(thread)/fd/\(descriptor)" }
+    fileprivate var procPath: String { "/proc/\(thread)/fd/\(descriptor)" }
 
     /// The offset of the first byte that the call changes. For an append it may be too low, which does no harm.
     fileprivate var start: Int {

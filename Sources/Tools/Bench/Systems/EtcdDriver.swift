@@ -15,11 +15,11 @@ struct EtcdDriver: SystemDriver {
     }
 
     let product: String? = "etcd"
-    let guarantee: String =
+    let guaranteeNote: String =
         "A write is synced on two of three members before it is answered (Raft). Reads are linearizable. Clients use the HTTP/JSON "
         + "gateway, which costs more than gRPC."
     let program: String = "etcd"
-    let peer: LoadSettings.Peer = .etcd
+    let wireProtocol: LoadSettings.WireProtocol = .etcd
     let port: Int
     let timers: Timers
     /// Whether the nodes that start have lost their data, and join as new members.
@@ -31,7 +31,7 @@ struct EtcdDriver: SystemDriver {
     }
 
     var name: String { timers.system }
-    var failover: String? { "timeout " + Text.duration(Double(timers.electionMilliseconds) * 1000, digits: Text.short) }
+    var failoverLabel: String? { "timeout " + Text.duration(Double(timers.electionMilliseconds) * 1000, digits: Text.short) }
     var endpoints: [Endpoint] { (0..<3).map { Endpoint(port: port + $0) } }
 
     private func peerURL(_ node: Int) -> String { "http://127.0.0.1:\(port + 10 + node)" }
@@ -80,15 +80,15 @@ struct EtcdDriver: SystemDriver {
 
     /// To etcd, a member that has lost its files is a new member: this removes the old one and adds the new one.
     func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {
-        let helper = try helper(for: node)
-        let body = try post(helper, "/v3/cluster/member/list", "{}")
+        let otherLiveNode = try otherLiveNode(for: node)
+        let body = try post(otherLiveNode, "/v3/cluster/member/list", "{}")
         let members = try? JSONDecoder().decode(Members.self, from: Data(body))
         guard let member = members?.members.first(where: { $0.peerURLs.contains(peerURL(node)) }) else {
             throw BenchFailure("etcd does not know its member e\(node + 1)")
         }
         // etcd refuses a change until its members have been connected for 5 s.
         for (change, json) in [("remove", #"{"ID":"\#(member.ID)"}"#), ("add", #"{"peerURLs":["\#(peerURL(node))"]}"#)] {
-            try cluster.wait("member \(change)", seconds: 30) { (try? post(helper, "/v3/cluster/member/\(change)", json)) != nil }
+            try cluster.wait("member \(change)", seconds: 30) { (try? post(otherLiveNode, "/v3/cluster/member/\(change)", json)) != nil }
         }
         cluster.driver = EtcdDriver(port: port, timers: timers, isRejoining: true)
         try cluster.start(node)

@@ -28,7 +28,7 @@ package struct Machine {
     /// The text beside a system's bars, such as `etcd 3.4, timeout 1 s`.
     func label(_ driver: any SystemDriver) throws -> String {
         let release = try driver.product.map { "\($0) \(try version(of: driver.program).replacing(/\.\d+$/, with: ""))" }
-        return "\(release ?? driver.name), \(driver.failover ?? "no failover")"
+        return "\(release ?? driver.name), \(driver.failoverLabel ?? "no failover")"
     }
 
     private func version(of program: String) throws -> String {

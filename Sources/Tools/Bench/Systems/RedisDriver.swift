@@ -10,14 +10,14 @@ struct RedisDriver: SystemDriver {
         case kvrocks
     }
 
-    let failover: String? = nil
+    let failoverLabel: String? = nil
     let kind: Kind
     let port: Int
     var memoryBytes: Int?
 
-    private var isAlone: Bool { kind == .redis }
-    var endpoints: [Endpoint] { (0..<(isAlone ? 1 : 3)).map { Endpoint(port: port + $0) } }
-    var replicaWait: ReplicaWait? { ReplicaWait(replicas: isAlone ? 0 : 1, isSynced: kind == .valkey) }
+    private var isSingleServer: Bool { kind == .redis }
+    var endpoints: [Endpoint] { (0..<(isSingleServer ? 1 : 3)).map { Endpoint(port: port + $0) } }
+    var replicaWait: ReplicaWait? { ReplicaWait(replicas: isSingleServer ? 0 : 1, isSynced: kind == .valkey) }
 
     var name: String {
         switch kind {
@@ -36,7 +36,7 @@ struct RedisDriver: SystemDriver {
         }
     }
 
-    var guarantee: String {
+    var guaranteeNote: String {
         let copies: String =
             switch kind {
             case .redis: "A write is synced on the only server (appendfsync always)."
@@ -47,7 +47,7 @@ struct RedisDriver: SystemDriver {
             case .kvrocks: "A write counts once the primary and one of two replicas have synced it (synced write-ahead log, WAIT 1)."
             }
         let reads = " There is no consensus: the primary answers reads alone, and can show a write that no replica has yet."
-        return copies + (isAlone ? "" : reads) + (isLinkToValkey ? " On this machine, redis-server is a link to Valkey." : "")
+        return copies + (isSingleServer ? "" : reads) + (isLinkToValkey ? " On this machine, redis-server is a link to Valkey." : "")
     }
 
     var recovery: String {

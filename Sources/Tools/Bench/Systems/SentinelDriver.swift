@@ -7,7 +7,7 @@ struct SentinelDriver: SystemDriver {
 
     let name = "Valkey, Sentinel"
     let product: String? = "Valkey"
-    let failover: String? = "Sentinel, timeout \(Text.short(Double(timeoutMilliseconds) / 1000)) s"
+    let failoverLabel: String? = "Sentinel, timeout \(Text.short(Double(timeoutMilliseconds) / 1000)) s"
     let recovery =
         "Three Sentinels, which stay up, promote a replica (down-after-milliseconds \(timeoutMilliseconds); the default is 30 s). "
         + "Clients ask a Sentinel for the primary every 10 ms. Writes then wait until the other replica follows the new primary."
@@ -16,7 +16,7 @@ struct SentinelDriver: SystemDriver {
     init(port: Int) { servers = RedisDriver(kind: .valkey, port: port) }
 
     var program: String { servers.program }
-    var guarantee: String { servers.guarantee }
+    var guaranteeNote: String { servers.guaranteeNote }
     var replicaWait: ReplicaWait? { servers.replicaWait }
     var endpoints: [Endpoint] { servers.endpoints }
     var writableEndpoints: [Endpoint] { [endpoints[leader() ?? 0]] }
@@ -26,7 +26,7 @@ struct SentinelDriver: SystemDriver {
     func command(_ node: Int, _ directory: String) -> [String] { servers.command(node, directory) }
 
     /// The primary that the Sentinels report, or the first node until they run.
-    func leader() -> Int? { namedPrimary() ?? 0 }
+    func leader() -> Int? { primaryFromSentinel() ?? 0 }
 
     func position(_ node: Int) -> UInt64? { servers.position(node, isPrimary: node == leader()) }
 
@@ -40,10 +40,10 @@ struct SentinelDriver: SystemDriver {
         try cluster.wait("the Sentinels to find each other", seconds: 60) {
             sentinels.allSatisfy { (try? Server($0).rawReply(to: ["INFO", "sentinel"]))?.contains("slaves=2,sentinels=3") == true }
         }
-        return PrimaryWatch(ask: namedPrimary)
+        return PrimaryWatch(ask: primaryFromSentinel)
     }
 
-    /// A Sentinel's configuration. It lowers `failover-timeout`: after a split vote, Sentinel waits twice that, by default six minutes.
+    /// A Sentinel's configuration. It lowers `failoverLabel-timeout`: after a split vote, Sentinel waits twice that, by default six minutes.
     private func configuration(of sentinel: Endpoint) -> String {
         """
         bind 127.0.0.1
@@ -55,7 +55,7 @@ struct SentinelDriver: SystemDriver {
         """
     }
 
-    private func namedPrimary() -> Int? {
+    private func primaryFromSentinel() -> Int? {
         guard let reply = try? Server(sentinels[0]).rawReply(to: ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", "bench"]) else { return nil }
         return endpoints.firstIndex { reply.hasSuffix("\r\n\($0.port)\r\n") }
     }

@@ -42,18 +42,18 @@ final class SyncedFile {
     }
 
     /// A path that leads to this file, even after a rename.
-    var link: String { "/proc/self/fd/\(descriptor)" }
+    var procPath: String { "/proc/self/fd/\(descriptor)" }
     var isDirectory: Bool { status.st_mode & S_IFMT == S_IFDIR }
     var isDeleted: Bool { status.st_nlink == 0 }
     var hasSeveralNames: Bool { !isDirectory && status.st_nlink > 1 }
 
-    func noteSync() {
+    func recordSync() {
         syncedSize = status.st_size
         overwritten = [:]
     }
 
     /// Saves the synced bytes of a range that is about to change.
-    func keep(from start: Int, count: Int) {
+    func saveSyncedBytes(from start: Int, count: Int) {
         guard start < syncedSize, count > 0 else { return }
         let last = start + min(count, syncedSize - start) - 1
         for block in start / Self.blockBytes...last / Self.blockBytes where overwritten[block] == nil {
@@ -71,7 +71,7 @@ final class SyncedFile {
             for (name, file) in entries { try file.restore(at: "\(path)/\(name)") }
             return
         }
-        try check(isDeleted || linkat(AT_FDCWD, link, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0)
+        try check(isDeleted || linkat(AT_FDCWD, procPath, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0)
         let target = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, status.st_mode & 0o777)
         try check(target >= 0)
         defer { close(target) }

@@ -6,7 +6,7 @@ import Foundation
 /// POSIX does not promise the latter, but Linux's file systems do it for a new file, and etcd and Valkey rely on it.
 struct SyncedTree {
     /// A note for reports on what the simulated power cut covers.
-    static let limits: String =
+    static let limitationsNote: String =
         "The power cut takes back every write, rename and deletion that was not synced, and evicts the files from the page cache. "
         + "Before it the syncs stall, and the last ones never end. "
         + "It leaves out torn or reordered writes, and disks that lie. It does not see overwrites by mmap, "
@@ -20,7 +20,7 @@ struct SyncedTree {
     init(roots paths: [String]) throws {
         for path in paths {
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-            guard let directory = try track(path), let resolved = Self.target(of: directory.link) else { continue }
+            guard let directory = try track(path), let resolved = Self.target(of: directory.procPath) else { continue }
             roots.append((resolved, directory))
         }
     }
@@ -28,16 +28,16 @@ struct SyncedTree {
     /// The tracked file at `path`. Nil if nothing of it is synced.
     func file(at path: String) -> SyncedFile? { SyncedFile.Identity(path).flatMap { files[$0] } }
 
-    /// Records a sync of an open file or directory. `link` is its descriptor's entry in `/proc`.
-    mutating func noteSync(of link: String) {
+    /// Records a sync of an open file or directory. `procPath` is its descriptor's entry in `/proc`.
+    mutating func recordSync(of procPath: String) {
         do {
-            guard !roots.isEmpty, let path = Self.target(of: link),
-                let root = roots.first(where: { (path + "/").hasPrefix($0.path + "/") }), let file = try track(link)
+            guard !roots.isEmpty, let path = Self.target(of: procPath),
+                let root = roots.first(where: { (path + "/").hasPrefix($0.path + "/") }), let file = try track(procPath)
             else { return }
-            if file.isDirectory { try keepEntries(of: file) } else { file.noteSync() }
+            if file.isDirectory { try markEntriesDurable(of: file) } else { file.recordSync() }
             var parent: SyncedFile? = root.directory
             for name in path.dropFirst(root.path.count).split(separator: "/") {
-                parent = try parent.flatMap { try keepEntry(String(name), of: $0) }
+                parent = try parent.flatMap { try markEntryDurable(String(name), of: $0) }
             }
         } catch {
             failure = failure ?? error
@@ -53,17 +53,17 @@ struct SyncedTree {
         }
     }
 
-    private mutating func keepEntries(of directory: SyncedFile) throws {
+    private mutating func markEntriesDurable(of directory: SyncedFile) throws {
         guard !directory.isDeleted else { return }
-        let names = try FileManager.default.contentsOfDirectory(atPath: directory.link + "/.")
-        for name in names { _ = try keepEntry(name, of: directory) }
+        let names = try FileManager.default.contentsOfDirectory(atPath: directory.procPath + "/.")
+        for name in names { _ = try markEntryDurable(name, of: directory) }
         directory.entries = directory.entries.filter { names.contains($0.key) }
         // A deleted file lives on only while a durable entry names it.
         files = files.filter { !$0.value.isDeleted }
     }
 
-    private mutating func keepEntry(_ name: String, of directory: SyncedFile) throws -> SyncedFile? {
-        guard let file = try track("\(directory.link)/\(name)") else { return nil }
+    private mutating func markEntryDurable(_ name: String, of directory: SyncedFile) throws -> SyncedFile? {
+        guard let file = try track("\(directory.procPath)/\(name)") else { return nil }
         if directory.entries[name] !== file, !file.hasSeveralNames {
             // A rename is atomic, so remove the former name.
             for other in files.values { other.entries = other.entries.filter { $0.value !== file } }
@@ -74,7 +74,7 @@ struct SyncedTree {
 
     private mutating func track(_ path: String) throws -> SyncedFile? {
         if let known = file(at: path) { return known }
-        guard SyncedFile.Identity(path) != nil, let file = try SyncedFile(path), let identity = SyncedFile.Identity(file.link) else {
+        guard SyncedFile.Identity(path) != nil, let file = try SyncedFile(path), let identity = SyncedFile.Identity(file.procPath) else {
             return nil
         }
         files[identity] = files[identity] ?? file
@@ -82,9 +82,9 @@ struct SyncedTree {
     }
 
     /// The path of an open file. Nil if its process has ended.
-    private static func target(of link: String) -> String? {
+    private static func target(of procPath: String) -> String? {
         var bytes = [UInt8](repeating: 0, count: Int(PATH_MAX))
-        let count = readlink(link, &bytes, bytes.count)
+        let count = readlink(procPath, &bytes, bytes.count)
         return count > 0 ? String(decoding: bytes[..<count], as: UTF8.self) : nil
     }
 }

@@ -6,7 +6,7 @@ package protocol SystemDriver: Sendable {
     var product: String? { get }
     /// The executable that starts a server, as a name or a path.
     var program: String { get }
-    var peer: LoadSettings.Peer { get }
+    var wireProtocol: LoadSettings.WireProtocol { get }
     /// Each node's client address.
     var endpoints: [Endpoint] { get }
     /// How a client waits for replicas after a write; nil if the server's answer is enough.
@@ -14,7 +14,7 @@ package protocol SystemDriver: Sendable {
     /// The addresses that accept writes now.
     var writableEndpoints: [Endpoint] { get }
     /// For labels: the timeout after which another node takes over from a silent leader. Nil if only the first node accepts writes.
-    var failover: String? { get }
+    var failoverLabel: String? { get }
     /// Whether a wrong answer from a damaged file fails the benchmark. The systems that only serve for comparison make no such promise.
     var mustDetectDamage: Bool { get }
     /// Whether the system is set up to lose no acknowledged write.
@@ -24,7 +24,7 @@ package protocol SystemDriver: Sendable {
     /// How long an idle server may wait after a load before it writes that load's data.
     var writeDeferralSeconds: Double { get }
     /// For reports: the guarantees of an acknowledged write and of a read.
-    var guarantee: String { get }
+    var guaranteeNote: String { get }
     /// For reports: what happens after a server is killed.
     var recovery: String { get }
 
@@ -41,10 +41,10 @@ package protocol SystemDriver: Sendable {
 }
 
 extension SystemDriver {
-    var peer: LoadSettings.Peer { .redis }
+    var wireProtocol: LoadSettings.WireProtocol { .redis }
     var replicaWait: ReplicaWait? { nil }
     var product: String? { name }
-    var failsOver: Bool { failover != nil }
+    var failsOver: Bool { failoverLabel != nil }
     var mustDetectDamage: Bool { false }
     var isDurable: Bool { true }
     var longestRoundTrip: Double { 0 }
@@ -60,7 +60,7 @@ extension SystemDriver {
     }
 
     /// A node other than `node` that has contact with its group.
-    func helper(for node: Int) throws -> Int {
+    func otherLiveNode(for node: Int) throws -> Int {
         if let other = endpoints.indices.first(where: { $0 != node && position($0) != nil }) { return other }
         throw BenchFailure("no other node of \(name) answers, so node \(node + 1) can't be replaced")
     }
@@ -68,7 +68,7 @@ extension SystemDriver {
     /// A closed loop of writes through one node, or through all that accept writes.
     func load(_ keys: KeySpace, at node: Int? = nil) -> LoadSettings {
         var load = LoadSettings(endpoints: node.map { [endpoints[$0]] } ?? writableEndpoints, keys: keys)
-        load.peer = peer
+        load.wireProtocol = wireProtocol
         load.waitFor = replicaWait?.replicas ?? 0
         load.warmUp = 0
         load.waitsForSync = replicaWait?.isSynced ?? false

@@ -24,14 +24,14 @@ package final class Relay {
     /// The relay's own delays and CPU use.
     package struct Report: Sendable {
         /// How long after its due time the relay delivered each datagram or chunk of a stream.
-        package let late: LatencyHistogram
+        package let lateness: LatencyHistogram
         package let lost: Int
         /// The relay's CPU use, as a fraction of one core.
-        let busy: Double
+        let cpuShare: Double
 
         var figures: [Figure] {
-            [("handed over late, p50", 50.0), ("p99", 99), ("longest", 100)].map { Figure($0, late.percentile($1), .microseconds) }
-                + [Figure("of a processor", busy, .ratio), Figure("pieces", late.count), Figure("lost", lost)]
+            [("handed over late, p50", 50.0), ("p99", 99), ("longest", 100)].map { Figure($0, lateness.percentile($1), .microseconds) }
+                + [Figure("of a processor", cpuShare, .ratio), Figure("pieces", lateness.count), Figure("lost", lost)]
         }
     }
 
@@ -40,7 +40,7 @@ package final class Relay {
         let target: SocketAddress
         let datagrams: Int32
         let connections: Int32
-        var line = RelayQueue()
+        var queue = RelayQueue()
     }
 
     private enum Source {
@@ -59,7 +59,7 @@ package final class Relay {
     /// The share of datagrams that the relay drops. It delays the same share of a connection's data by another round trip, as if TCP had
     /// retransmitted it.
     private let loss: Double
-    private var late = LatencyHistogram()
+    private var lateness = LatencyHistogram()
     private var lost = 0
 
     private init(_ links: [Link], jitter: UInt64, loss: Double, seed: UInt64) throws(BenchFailure) {
@@ -101,11 +101,11 @@ package final class Relay {
             }
             deliver(Clock.now())
         }
-        return Report(late: late, lost: lost, busy: Double(Clock.threadCPU() - cpu) / Double(max(1, Clock.now() - start)))
+        return Report(lateness: lateness, lost: lost, cpuShare: Double(Clock.threadCPU() - cpu) / Double(max(1, Clock.now() - start)))
     }
 
     private func waitNanoseconds(_ now: UInt64) -> UInt64 {
-        let dues = listeners.compactMap(\.line.nextDue) + streams.flatMap { $0.lines.compactMap(\.nextDue) }
+        let dues = listeners.compactMap(\.queue.nextDue) + streams.flatMap { $0.queues.compactMap(\.nextDue) }
         guard let next = dues.min() else { return Clock.second / 20 }
         return next > now ? min(next - now, Clock.second / 20) : 0
     }
@@ -118,11 +118,11 @@ package final class Relay {
         case .listener(let index): accept(index)
         case .stream(let stream, let side):
             guard stream.isOpen else { return }
-            stream.read(side, now: now, extra: extra() + (drawPacketLoss() ? 2 * stream.delay : 0))
+            stream.read(side, now: now, extraDelay: extraDelay() + (drawPacketLoss() ? 2 * stream.delay : 0))
         }
     }
 
-    private func extra() -> UInt64 { jitter == 0 ? 0 : UInt64(random.number(below: Int(jitter))) }
+    private func extraDelay() -> UInt64 { jitter == 0 ? 0 : UInt64(random.number(below: Int(jitter))) }
     private func drawPacketLoss() -> Bool { loss > 0 && random.fraction() < loss }
 
     private func readDatagrams(_ index: Int, _ now: UInt64) {
@@ -133,7 +133,7 @@ package final class Relay {
             if drawPacketLoss() {
                 lost += 1
             } else {
-                listeners[index].line.append(Array(bytes[..<count]), due: now + listeners[index].link.delay + extra())
+                listeners[index].queue.append(Array(bytes[..<count]), due: now + listeners[index].link.delay + extraDelay())
             }
         }
     }
@@ -163,14 +163,14 @@ package final class Relay {
 
     private func deliver(_ now: UInt64) {
         for index in listeners.indices {
-            while let parcel = listeners[index].line.take(by: now) {
-                late.record(now - parcel.due)
+            while let chunk = listeners[index].queue.take(by: now) {
+                lateness.record(now - chunk.due)
                 let socket = listeners[index].datagrams
                 // A datagram is lost if the socket's buffer is full or nobody listens, as on a real network.
-                _ = listeners[index].target.with { Int32(sendto(socket, parcel.bytes, parcel.bytes.count, 0, $0, $1)) }
+                _ = listeners[index].target.with { Int32(sendto(socket, chunk.bytes, chunk.bytes.count, 0, $0, $1)) }
             }
         }
-        for stream in streams { stream.deliver(now: now) { late.record($0) } }
+        for stream in streams { stream.deliver(now: now) { lateness.record($0) } }
         guard streams.contains(where: { !$0.isOpen }) else { return }
         streams.removeAll { !$0.isOpen }
         sources = sources.filter { _, source in

@@ -2,30 +2,30 @@ import DequeModule
 
 /// A queue of data in flight in one direction. Chunks arrive in the order in which they were sent, each at its own due time.
 package struct RelayQueue {
-    package struct Parcel: Hashable {
+    package struct Chunk: Hashable {
         package var due: UInt64
         package var bytes: [UInt8]
     }
 
-    private var parcels: Deque<Parcel> = []
+    private var chunks: Deque<Chunk> = []
     package private(set) var byteCount = 0
     private var lastDue: UInt64 = 0
 
     package init() {}
 
-    package var nextDue: UInt64? { parcels.first?.due }
+    package var nextDue: UInt64? { chunks.first?.due }
 
     /// Appends a chunk. Its due time is postponed if needed, so that it never overtakes an earlier chunk.
     package mutating func append(_ bytes: [UInt8], due: UInt64) {
         lastDue = max(lastDue, due)
         byteCount += bytes.count
-        parcels.append(Parcel(due: lastDue, bytes: bytes))
+        chunks.append(Chunk(due: lastDue, bytes: bytes))
     }
 
     /// Removes and returns the next chunk if it is due.
-    package mutating func take(by now: UInt64) -> Parcel? {
-        guard let first = parcels.first, first.due <= now else { return nil }
-        parcels.removeFirst()
+    package mutating func take(by now: UInt64) -> Chunk? {
+        guard let first = chunks.first, first.due <= now else { return nil }
+        chunks.removeFirst()
         byteCount -= first.bytes.count
         return first
     }
@@ -33,6 +33,6 @@ package struct RelayQueue {
     /// Puts back the bytes that the kernel did not accept. They are sent first, after a moment.
     package mutating func putBack(_ bytes: [UInt8], due: UInt64) {
         byteCount += bytes.count
-        parcels.prepend(Parcel(due: due, bytes: bytes))
+        chunks.prepend(Chunk(due: due, bytes: bytes))
     }
 }

@@ -5,7 +5,7 @@ final class RelayStream {
     /// The socket that was accepted, and the socket to the target.
     let sockets: [Int32]
     /// The data in flight from the first socket to the second, and back. An empty chunk marks the end of the stream.
-    var lines = [RelayQueue(), RelayQueue()]
+    var queues = [RelayQueue(), RelayQueue()]
     let delay: UInt64
     private(set) var isOpen = true
     /// Whether each side has closed its direction.
@@ -24,27 +24,27 @@ final class RelayStream {
     }
 
     /// Reads what has arrived on one of the sockets.
-    func read(_ side: Int, now: UInt64, extra: UInt64) {
+    func read(_ side: Int, now: UInt64, extraDelay: UInt64) {
         guard !hasEnded[side] else { return }
         var bytes = [UInt8](repeating: 0, count: 65_536)
         let count = recv(sockets[side], &bytes, bytes.count, Int32(MSG_DONTWAIT))
         if count < 0, errno == EAGAIN || errno == EINTR { return }
-        guard lines[side].byteCount < Self.bytesMax else { return close() }
+        guard queues[side].byteCount < Self.bytesMax else { return close() }
         // A reset is delayed too, or the other side would learn of a crash too early.
         hasEnded[side] = count <= 0
-        lines[side].append(Array(bytes[..<max(0, count)]), due: now + delay + extra)
+        queues[side].append(Array(bytes[..<max(0, count)]), due: now + delay + extraDelay)
     }
 
-    /// Sends the data that is due, and tells `late` how long each chunk was overdue.
-    func deliver(now: UInt64, late: (UInt64) -> Void) {
+    /// Sends the data that is due, and tells `lateness` how long each chunk was overdue.
+    func deliver(now: UInt64, lateness: (UInt64) -> Void) {
         for side in 0...1 {
-            while isOpen, let parcel = lines[side].take(by: now) {
-                guard !parcel.bytes.isEmpty else { return close() }
-                let count = send(sockets[1 - side], parcel.bytes, parcel.bytes.count, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
+            while isOpen, let chunk = queues[side].take(by: now) {
+                guard !chunk.bytes.isEmpty else { return close() }
+                let count = send(sockets[1 - side], chunk.bytes, chunk.bytes.count, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
                 if count < 0, errno != EAGAIN { continue }
-                late(now - parcel.due)
-                guard count < parcel.bytes.count else { continue }
-                lines[side].putBack(Array(parcel.bytes[max(0, count)...]), due: now + Clock.second / 1000)
+                lateness(now - chunk.due)
+                guard count < chunk.bytes.count else { continue }
+                queues[side].putBack(Array(chunk.bytes[max(0, count)...]), due: now + Clock.second / 1000)
                 break
             }
         }

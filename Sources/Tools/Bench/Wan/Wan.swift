@@ -130,7 +130,8 @@ package struct Wan: ParsableArguments {
                 let bound = bound(kind, client: client, leader: 0, reads: reads)
                 var figures = operation.map { Self.figures($0.latency, count: $0.count, bound: bound) } ?? []
                 if kind == .read, operation != nil, readCount > 0, let first = before[client], let last = forwardedCount(client) {
-                    figures.append(Figure(WanFigures.forwarded, min(100, 100 * Double(last - first) / Double(readCount)), .percent))
+                    figures.append(
+                        Figure(WanFigures.forwardedFigureName, min(100, 100 * Double(last - first) / Double(readCount)), .percent))
                 }
                 // A load does not distinguish read errors from write errors.
                 let measured = Measurement(figures, errors: kind == .write ? result.errors : [:], variant: "\(reads)")

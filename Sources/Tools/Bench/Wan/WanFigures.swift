@@ -4,7 +4,7 @@ package struct WanFigures {
     private let prefix: String
 
     private static let kinds: [Wan.Kind] = [.read, .write]
-    static let forwarded: String = "sent to the leader"
+    static let forwardedFigureName: String = "sent to the leader"
 
     /// `prefix` precedes the scenarios' names in a report that combines several benchmarks.
     package init(_ report: FindingReport, prefix: String = "") {

@@ -20,7 +20,7 @@ package struct EtcdDialect {
     func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
         let valueLength = request == .set ? Self.valueField.utf8CodeUnitCount + Self.base64Length(value.count) : 0
         queue.append(request == .set ? putHead : rangeHead)
-        queue.append(decimal: Self.bracketBytes + Self.base64Length(key.count) + valueLength)
+        queue.append(decimal: Self.jsonOverheadBytes + Self.base64Length(key.count) + valueLength)
         queue.append(text: "\r\n\r\n{\"key\":\"")
         Self.append(base64: key, to: &queue)
         if request == .set {
@@ -52,7 +52,7 @@ package struct EtcdDialect {
 
     private static let valueField: StaticString = "\",\"value\":\""
     /// The length of `{"key":"` and `"}`.
-    private static let bracketBytes = 10
+    private static let jsonOverheadBytes = 10
 
     func reply(in bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (reply: Response, end: Int)? {
         guard let response = try HTTPResponse.read(bytes) else { return nil }
@@ -108,11 +108,11 @@ struct HTTPResponse {
             let end = head.upperBound + length
             return bytes.count < end ? nil : HTTPResponse(status: status, body: head.upperBound..<end, end: end)
         }
-        return try chunked(bytes, from: head.upperBound, status)
+        return try readChunked(bytes, from: head.upperBound, status)
     }
 
     /// Reads a chunked body with trailer fields.
-    private static func chunked(
+    private static func readChunked(
         _ bytes: UnsafeBufferPointer<UInt8>, from start: Int, _ status: Int
     ) throws(MalformedReply) -> HTTPResponse? {
         var chunks: [Range<Int>] = []
@@ -121,7 +121,7 @@ struct HTTPResponse {
             let digits = String(decoding: bytes[offset..<line.lowerBound], as: UTF8.self)
             guard let length = Int(digits, radix: 16), (0...bodyBytesMax).contains(length) else { throw MalformedReply(bytes) }
             if length == 0 {
-                return trailer(bytes, from: line.upperBound).map {
+                return trailerEnd(bytes, from: line.upperBound).map {
                     HTTPResponse(status: status, body: chunks.first ?? start..<start, laterChunks: Array(chunks.dropFirst()), end: $0)
                 }
             }
@@ -133,7 +133,7 @@ struct HTTPResponse {
     }
 
     /// The offset just past the trailer fields that follow the last chunk.
-    private static func trailer(_ bytes: UnsafeBufferPointer<UInt8>, from start: Int) -> Int? {
+    private static func trailerEnd(_ bytes: UnsafeBufferPointer<UInt8>, from start: Int) -> Int? {
         var offset = start
         while let line = ByteSearch.first(lineEnd, in: bytes, from: offset, to: bytes.count) {
             if line.lowerBound == offset { return line.upperBound }

@@ -4,7 +4,7 @@ import DecreeStatus
 /// The status as a table, with a row for each shard, a column for each datacenter, and a star at each leader.
 extension ClusterStatus {
     /// With more shards than this, the table shows only counts, unless `listsAll`.
-    private static let listedMax: Int = 24
+    private static let listedShardsMax: Int = 24
 
     package func table(listsAll: Bool = false) -> String {
         var table = TextTable()
@@ -12,9 +12,9 @@ extension ClusterStatus {
             [["cluster \(cluster)", ""]]
                 + nodes.map { [$0.datacenter, "\($0.name) \($0.client)", $0.status.map { "decree \($0.version)" } ?? ""] })
         let rows: [(name: String, status: ClusterStatus)] = shardNames.enumerated().map { ($1, row($0)) }
-        if listsAll || rows.count <= Self.listedMax {
+        if listsAll || rows.count <= Self.listedShardsMax {
             for (shard, row) in rows {
-                let details = [row.readsLine(of: shard), row.size(of: shard)?.text].compactMap(\.self)
+                let details = [row.readModeText(of: shard), row.size(of: shard)?.text].compactMap(\.self)
                 let head = [shard, "keys: \(row.keys(of: shard))", "level \(row.level(of: shard))"] + details + [""]
                 table.append([head] + row.nodes.map { row.cell($0, shard) })
             }
@@ -31,24 +31,25 @@ extension ClusterStatus {
         let causes = findings.filter { $0.weight == .failure }.flatMap { [$0.text, $0.advice, ""] }
         let sums = totals.isEmpty ? nil : totals.joined(separator: "; ")
         let lines: [String] =
-            [sums, mapLine, upgrade].compactMap(\.self) + findings.filter { $0.weight != .failure }.map { "\($0.text) \($0.advice)" }
+            [sums, mapLine, upgradeLine].compactMap(\.self) + findings.filter { $0.weight != .failure }.map { "\($0.text) \($0.advice)" }
         func joined(_ lines: [String]) -> String { lines.map { PrintableText.line($0) + "\n" }.joined() }
-        return joined(causes) + table.text() + joined(lines + withMap.disputes + unreachable + withMap.olderCopies)
+        return joined(causes) + table.text()
+            + joined(lines + includingMapAsShard.disputeLines + unreachable + includingMapAsShard.olderCopyLines)
     }
 
     /// A line of advice for each replica whose directory is an older copy. If a node has many, they share one line.
-    private var olderCopies: [String] {
+    private var olderCopyLines: [String] {
         nodes.flatMap { node -> [String] in
             let all: [(name: String, advice: String)] = (node.status?.shards ?? []).compactMap { shard in
                 shard.olderCopy.map { (shard.name, $0) }
             }
             let lines: [(name: String, advice: String)] =
-                all.count > Self.listedMax ? [(NameList.text(all.map(\.name)), all[0].advice)] : all
+                all.count > Self.listedShardsMax ? [(NameList.text(all.map(\.name)), all[0].advice)] : all
             return lines.map { "\(node.name), \($0): \($1)" }
         }
     }
 
-    private var disputes: [String] {
+    private var disputeLines: [String] {
         shardNames.compactMap { shard in
             guard let dispute = dispute(in: shard) else { return nil }
             let names = dispute.tables.map(\.node).joined(separator: " and ")
@@ -59,7 +60,7 @@ extension ClusterStatus {
     private var mapLine: String? {
         guard let map = newestMap else { return nil }
         guard !mapVoters.isEmpty else { return "map: begins once all nodes run this release and reach each other" }
-        let leader = withMap.leader(of: ClusterDescription.mapName).map { ", led by \($0)" } ?? ""
+        let leader = includingMapAsShard.leader(of: ClusterDescription.mapName).map { ", led by \($0)" } ?? ""
         return "map: epoch \(map.epoch), on \(mapVoters.joined(separator: ", "))\(leader)"
     }
 
@@ -71,7 +72,7 @@ extension ClusterStatus {
     private func hasReplica(of shard: String) -> Bool { nodes.contains { replica(of: shard, on: $0.name)?.hasReplica == true } }
 
     /// What the shards are waiting for before they use the newest feature level. Nil if they already use it.
-    private var upgrade: String? {
+    private var upgradeLine: String? {
         if let releaseRefusal { return releaseRefusal }
         let answers = nodes.compactMap(\.status)
         guard let newest = answers.max(by: { $0.supportedLevel < $1.supportedLevel }) else { return nil }

@@ -11,19 +11,19 @@ package struct KeyComparison {
     private typealias Summary = (key: Key, digest: ValueDigest?, expiresAt: Int64?)
 
     /// The most keys and bytes that are fetched from the cluster in one batch.
-    private static let comparedPerBatch = (keys: 250, bytes: 4 << 20)
+    private static let batchSizeMax = (keys: 250, bytes: 4 << 20)
 
     private let target: ImportTarget
     private let limits: ImportLimits
-    private let isOnlyMissing: Bool
+    private let restoresOnlyMissing: Bool
     private var actions: [Key: KeyPlan.Action] = [:]
     private var batch: [Summary] = []
     private var byteCount = 0
     private var progress = ThrottledProgressLine()
 
-    package init(with target: ImportTarget, isOnlyMissing: Bool = false) {
+    package init(with target: ImportTarget, restoresOnlyMissing: Bool = false) {
         self.target = target
-        self.isOnlyMissing = isOnlyMissing
+        self.restoresOnlyMissing = restoresOnlyMissing
         limits = ImportLimits(target, isMerging: true)
     }
 
@@ -44,7 +44,7 @@ package struct KeyComparison {
 
     private mutating func add(_ summary: Summary) throws {
         batch.append(summary)
-        guard batch.count >= Self.comparedPerBatch.keys || byteCount >= Self.comparedPerBatch.bytes else { return }
+        guard batch.count >= Self.batchSizeMax.keys || byteCount >= Self.batchSizeMax.bytes else { return }
         try compareBatch()
         progress.print("has compared \(counted(actions.count, "key"))")
     }
@@ -77,8 +77,8 @@ package struct KeyComparison {
                     actions[summary.key] = time == -2 ? .keep : .delete
                     continue
                 }
-                actions[summary.key] = time == -2 ? .create : isOnlyMissing ? .keep : .overwrite
-                if time == summary.expiresAt ?? -1, !isOnlyMissing { withSameTTL.append(summary) }
+                actions[summary.key] = time == -2 ? .create : restoresOnlyMissing ? .keep : .overwrite
+                if time == summary.expiresAt ?? -1, !restoresOnlyMissing { withSameTTL.append(summary) }
             }
             // A value that is too large for a dump counts as different.
             for case (let summary, .bulk(let payload)) in try ask("DUMP", of: withSameTTL) {

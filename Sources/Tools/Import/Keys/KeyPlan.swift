@@ -41,5 +41,5 @@ package struct KeyPlan {
         keys.prefix(namesMax).map { "\(label) \(text(of: $0))" } + (keys.count > namesMax ? ["\(label) \(keys.count - namesMax) more"] : [])
     }
 
-    static func text(of key: Key) -> String { ImportRequest.subject(key: Database.name(of: key), in: Database(of: key).number) }
+    static func text(of key: Key) -> String { ImportRequest.messageSubject(key: Database.name(of: key), in: Database(of: key).number) }
 }

@@ -8,12 +8,12 @@ import Foundation
 /// `decree restore --keys`: resets some keys of a running cluster to their values in a backup. It is stateless: each run compares again.
 package struct KeyRestore {
     private let filter: KeyFilter
-    private let isOnlyMissing: Bool
+    private let restoresOnlyMissing: Bool
     private let target: ImportTarget
 
-    package init(_ filter: KeyFilter, isOnlyMissing: Bool, into access: NodeAccess) throws(ExitFailure) {
+    package init(_ filter: KeyFilter, restoresOnlyMissing: Bool, into access: NodeAccess) throws(ExitFailure) {
         self.filter = filter
-        self.isOnlyMissing = isOnlyMissing
+        self.restoresOnlyMissing = restoresOnlyMissing
         target = try ImportTarget(access, waitSeconds: KeyWriter.waitSeconds)
     }
 
@@ -24,19 +24,19 @@ package struct KeyRestore {
             try saved.forEachKey(in: mistaken) { key, _ in throw KeyFilter.failure(ofKeyMistakenForPattern: key) }
         }
         let now = try target.time()
-        var comparison = KeyComparison(with: target, isOnlyMissing: isOnlyMissing)
+        var comparison = KeyComparison(with: target, restoresOnlyMissing: restoresOnlyMissing)
         var expiredCount = 0
         try saved.forEachKey(in: filter) { key, rows in
             if try !comparison.add(SavedValue(key, in: rows, now: now)) { expiredCount += 1 }
         }
         var plan = KeyPlan(actions: try comparison.finish(), expiredCount: expiredCount)
-        if !isOnlyMissing { try addKeysNewer(than: saved, &plan) }
+        if !restoresOnlyMissing { try addKeysNewer(than: saved, &plan) }
         return plan
     }
 
-    package func carryOut(_ plan: KeyPlan, from saved: some SavedKeys) throws {
+    package func execute(_ plan: KeyPlan, from saved: some SavedKeys) throws {
         let now = try target.time()
-        var writer = KeyWriter(target, replaces: !isOnlyMissing)
+        var writer = KeyWriter(target, replaces: !restoresOnlyMissing)
         var progress = ThrottledProgressLine()
         var count = 0
         try saved.forEachKey(in: filter) { key, rows in

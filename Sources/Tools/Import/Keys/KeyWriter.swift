@@ -15,34 +15,34 @@ package struct KeyWriter {
     /// How long to keep retrying while the cluster fails.
     package static let waitSeconds = 60
     /// A draft's TTL, so that the draft of an interrupted run expires.
-    private static let draftMilliseconds = 600_000
+    private static let draftTTLMilliseconds = 600_000
     /// The size limit of a transaction, and of a batch of requests.
     private static let sizeMax = (elements: 1000, bytes: 256 << 10)
 
     private let target: ImportTarget
     /// Whether to overwrite existing keys.
     private let replaces: Bool
-    private let toolKeys: ToolKeys
+    private let temporaryKeys: TemporaryKeyNames
     /// Performs the conditional writes. Nil if keys are written unconditionally.
     private let watched: WatchedWrites?
     /// The databases in which the drafts of other runs have been deleted.
-    private var cleaned: Set<Database> = []
-    private var waiting: [KeyWrite] = []
-    private var waitingBytes = 0
+    private var databasesWithoutOldDrafts: Set<Database> = []
+    private var pendingWrites: [KeyWrite] = []
+    private var pendingBytes = 0
 
     init(_ target: ImportTarget, replaces: Bool) {
         self.target = target
         self.replaces = replaces
-        toolKeys = ToolKeys()
+        temporaryKeys = TemporaryKeyNames()
         watched = nil
     }
 
     /// A writer that skips changed keys. It calls `changedKeys` just before each write, and again if a key changes after that.
-    package init(_ target: ImportTarget, _ toolKeys: ToolKeys, leavingOut changedKeys: @escaping ChangedKeys) {
+    package init(_ target: ImportTarget, _ temporaryKeys: TemporaryKeyNames, leavingOut changedKeys: @escaping ChangedKeys) {
         self.target = target
-        self.toolKeys = toolKeys
+        self.temporaryKeys = temporaryKeys
         replaces = true
-        watched = WatchedWrites(target: target, toolKeys: toolKeys, changedKeys: changedKeys)
+        watched = WatchedWrites(target: target, temporaryKeys: temporaryKeys, changedKeys: changedKeys)
     }
 
     package mutating func delete(_ key: Key) throws { if replaces { try add([Self.request("DEL", Database.name(of: key))], for: key) } }
@@ -60,36 +60,36 @@ package struct KeyWriter {
         var requests: [[Bytes]] = []
         try Self.forEachRequest(of: value, named: name, expiresAt: isDirect ? value.expiresAt : nil) { requests.append($0) }
         guard value.kind != .string else { return try add([requests[0] + (replaces ? [] : [Bytes(word: "NX")])], for: value.key) }
-        try add(requests + (isDirect ? [] : renaming(name, to: value)), for: value.key)
+        try add(requests + (isDirect ? [] : renameRequests(name, to: value)), for: value.key)
     }
 
     package mutating func flush() throws {
-        waitingBytes = 0
-        for (database, writes) in Dictionary(grouping: exchange(&waiting, with: []), by: { Database(of: $0.key) }) {
+        pendingBytes = 0
+        for (database, writes) in Dictionary(grouping: exchange(&pendingWrites, with: []), by: { Database(of: $0.key) }) {
             if let watched {
                 for own in Dictionary(grouping: writes, by: { target.cluster.ordinal(owning: $0.key) }).values { _ = try watched.send(own) }
             } else {
                 let requests = writes.flatMap { $0.requests.count > 1 ? Self.transaction($0.requests) : $0.requests }
-                try Self.check(try target.retrying { _ in try target.attemptWithoutFailover(requests, in: database) })
+                try Self.requireNoErrors(try target.retrying { _ in try target.attemptWithoutFailover(requests, in: database) })
             }
         }
     }
 
     /// Deletes the drafts that interrupted runs left. A run that is still building its draft notices the loss, and restarts that key.
     private mutating func deleteFormerDrafts(in database: Database) throws {
-        guard cleaned.insert(database).inserted else { return }
-        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: ToolKeys.draftPattern)) { [target, watched] names in
+        guard databasesWithoutOldDrafts.insert(database).inserted else { return }
+        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: TemporaryKeyNames.draftPattern)) { [target, watched] names in
             // Let the caller keep reading the cluster's log, which the nodes would otherwise discard.
             _ = try watched?.changedKeys([])
-            if !names.isEmpty { try Self.check(try target.ask(names.map { Self.request("DEL", $0) }, in: database)) }
+            if !names.isEmpty { try Self.requireNoErrors(try target.ask(names.map { Self.request("DEL", $0) }, in: database)) }
         }
     }
 
     private mutating func add(_ requests: [[Bytes]], for key: Key) throws {
         let byteCount = requests.reduce(0) { $0 + Self.cost(of: $1) }
-        if waitingBytes + byteCount > Self.sizeMax.bytes { try flush() }
-        waiting.append(KeyWrite(key: key, requests: requests))
-        waitingBytes += byteCount
+        if pendingBytes + byteCount > Self.sizeMax.bytes { try flush() }
+        pendingWrites.append(KeyWrite(key: key, requests: requests))
+        pendingBytes += byteCount
     }
 
     private func writeLarge(_ value: SavedValue, _ digest: ValueDigest) throws {
@@ -97,14 +97,14 @@ package struct KeyWriter {
         var requests: [[Bytes]] = []
         var byteCount = 0
         @discardableResult func send(_ requests: [[Bytes]]) throws -> [Reply] {
-            try Self.check(try target.attemptWithoutFailover(requests, in: Database(of: value.key)))
+            try Self.requireNoErrors(try target.attemptWithoutFailover(requests, in: Database(of: value.key)))
         }
         var (sentCount, progress) = (0, ThrottledProgressLine())
         func sendPart() throws {
             sentCount += exchange(&byteCount, with: 0)
             progress.print("has sent \(ThrottledProgressLine.sizeText(sentCount)) of \(KeyPlan.text(of: value.key))")
             try send(
-                Self.transaction(exchange(&requests, with: []) + [Self.request("PEXPIRE", draft, Bytes(word: Self.draftMilliseconds))]))
+                Self.transaction(exchange(&requests, with: []) + [Self.request("PEXPIRE", draft, Bytes(word: Self.draftTTLMilliseconds))]))
         }
         try Self.forEachRequest(of: value, named: draft, expiresAt: nil) { request in
             requests.append(request)
@@ -125,7 +125,7 @@ package struct KeyWriter {
         func sendAtomically(_ requests: [[Bytes]]) throws -> [Reply] {
             try watched?.send([KeyWrite(key: value.key, requests: requests)]) ?? send(Self.transaction(requests)).last?.items ?? []
         }
-        let replies = try sendAtomically([counting] + renaming(draft, to: value))
+        let replies = try sendAtomically([counting] + renameRequests(draft, to: value))
         // No replies mean that another client has written the key, so discard the draft.
         if watched != nil, replies.isEmpty { return _ = try send([Self.request("DEL", draft)]) }
         try requireWhole(replies.first)
@@ -135,24 +135,24 @@ package struct KeyWriter {
 
     /// The requests that rename a draft to its key. The TTL is set on the draft, so that an existing key that is not replaced keeps its
     /// own. If that TTL has just run out, the rename fails.
-    private func renaming(_ draft: Bytes, to value: SavedValue) -> [[Bytes]] {
+    private func renameRequests(_ draft: Bytes, to value: SavedValue) -> [[Bytes]] {
         let name = Database.name(of: value.key)
         let expiry = value.expiresAt.map { Self.request("PEXPIREAT", draft, Bytes(word: $0)) } ?? Self.request("PERSIST", draft)
         guard replaces else { return [expiry, Self.request("RENAMENX", draft, name), Self.request("DEL", draft)] }
         return [expiry, Self.request("RENAME", draft, name)]
     }
 
-    private func draft(of key: Key) -> Bytes { target.key(named: toolKeys.draft, inShardOf: key) }
+    private func draft(of key: Key) -> Bytes { target.key(named: temporaryKeys.draft, inShardOf: key) }
 
     private static func forEachRequest(of value: SavedValue, named name: Bytes, expiresAt: Int64?, _ body: ([Bytes]) throws -> Void) throws
     {
         try withoutActuallyEscaping(body) { body in
-            let requests = ValueRequests(key: name, expiresAt: expiresAt, times: HeldTimes(isHolding: false), send: body)
+            let requests = ValueRequests(key: name, expiresAt: expiresAt, times: HeldExpiryTimes(isHolding: false), send: body)
             try requests.write(replaces: true, read: value.forEachChunk)
         }
     }
 
-    @discardableResult static func check(_ replies: [Reply]) throws -> [Reply] {
+    @discardableResult static func requireNoErrors(_ replies: [Reply]) throws -> [Reply] {
         let errors = (replies + replies.flatMap(\.items)).lazy.compactMap(\.errorText)
         // Renaming a value that has expired gives this error.
         guard let error = errors.first(where: { $0 != "ERR no such key" }) else { return replies }

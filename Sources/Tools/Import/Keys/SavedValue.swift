@@ -84,10 +84,10 @@ struct ValueDigest: Equatable {
     /// Adds a stream's metadata, except for the times at which consumers were last seen, which a dump does not keep exactly.
     private mutating func add(_ end: WholeStream) {
         var hasher = Hasher()
-        hasher.combine([end.last, end.removed])
-        hasher.combine(end.addedCount)
+        hasher.combine([end.last, end.maxDeletedID])
+        hasher.combine(end.entriesAdded)
         for group in end.groups {
-            hasher.combine(group.readCount)
+            hasher.combine(group.entriesRead)
             hasher.combine([group.name] + group.consumers.map(\.name))
             hasher.combine(group.last)
             hasher.combine(group.consumers.map(\.pending))

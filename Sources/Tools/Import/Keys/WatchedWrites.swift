@@ -16,7 +16,7 @@ struct WatchedWrites {
     private static let abortsMax = 20
 
     let target: ImportTarget
-    let toolKeys: ToolKeys
+    let temporaryKeys: TemporaryKeyNames
     let changedKeys: KeyWriter.ChangedKeys
 
     /// Writes keys of one database and one shard. Returns the replies to the requests. Keys that have changed are skipped, and have none.
@@ -35,15 +35,15 @@ struct WatchedWrites {
         guard let first = writes.first?.key else { return [] }
         let database = Database(of: first)
         let watch = [Bytes(word: "WATCH")] + writes.map { Database.name(of: $0.key) }
-        try KeyWriter.check(try target.attempt([[Bytes(word: "UNWATCH")], watch], in: database))
+        try KeyWriter.requireNoErrors(try target.attempt([[Bytes(word: "UNWATCH")], watch], in: database))
         let changed = try changedKeys(writes.map(\.key))
         writes.removeAll { changed.contains($0.key) }
         guard !writes.isEmpty else {
             _ = try target.attempt([[Bytes(word: "UNWATCH")]], in: database)
             return []
         }
-        let mark = [Bytes(word: "DEL"), target.key(named: toolKeys.mark, inShardOf: first)]
-        let replies: [Reply] = try KeyWriter.check(
+        let mark = [Bytes(word: "DEL"), target.key(named: temporaryKeys.mark, inShardOf: first)]
+        let replies: [Reply] = try KeyWriter.requireNoErrors(
             try target.attempt(KeyWriter.transaction(writes.flatMap(\.requests) + [mark]), in: database))
         return replies.last.flatMap { $0.items.isEmpty ? nil : $0.items.dropLast() }
     }

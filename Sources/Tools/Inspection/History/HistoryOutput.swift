@@ -14,10 +14,10 @@ final class HistoryOutput {
     private var format: any HistoryFormat
     private var buffer: Bytes = []
     /// The pending line. Further writes of the same entry may still be merged into it.
-    private var open: HistoryLine?
-    /// Whether the key is known not to have existed before `open`.
+    private var pendingLine: HistoryLine?
+    /// Whether the key is known not to have existed before `pendingLine`.
     private var wasAbsent = false
-    /// Where the last command before `open` took effect.
+    /// Where the last command before `pendingLine` took effect.
     private var lastEffect: (shard: String, slot: Slot)?
     private var lastCommand: (slot: Slot, hasWaited: Bool)?
 
@@ -29,17 +29,17 @@ final class HistoryOutput {
         self.since = since
     }
 
-    var hasBegun: Bool { open != nil }
+    var hasBegun: Bool { pendingLine != nil }
 
     func add(_ line: HistoryLine) throws {
-        guard open?.name == line.name, open?.cause == line.cause, var joined = open.take() else {
-            try close()
-            return open = line
+        guard pendingLine?.name == line.name, pendingLine?.cause == line.cause, var joined = pendingLine.take() else {
+            try emitPendingLine()
+            return pendingLine = line
         }
         joined.commands += line.commands
         joined.appliedAt = line.appliedAt
         joined.value = line.value.map { joined.value?.followed(by: $0) ?? $0 }
-        open = joined
+        pendingLine = joined
     }
 
     func note(gaps: [String]) {
@@ -48,13 +48,13 @@ final class HistoryOutput {
     }
 
     func finish() throws {
-        try close()
+        try emitPendingLine()
         buffer += try format.ending(notes: notes).utf8
         try flush()
     }
 
-    private func close() throws {
-        guard var line = open.take() else { return }
+    private func emitPendingLine() throws {
+        guard var line = pendingLine.take() else { return }
         if line.cause == .snapshot || line.shard != lastEffect?.shard { lastEffect = nil }
         let isAbsent = line.value?.isAbsent == true
         if exchange(&wasAbsent, with: isAbsent) || line.cause == .snapshot && !format.hasLines, isAbsent { return }

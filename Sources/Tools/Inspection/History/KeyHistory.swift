@@ -18,13 +18,13 @@ package struct KeyHistory {
     package static func print(of key: Key, from path: String, since: UInt64, asJSON: Bool) throws(ExitFailure) {
         StandardOutput.reserveForData()
         let kind = try DataPath(path)
-        try failing {
+        try mapToExitFailure {
             try ScratchDirectory.with { directory in
                 let scratch = SQLScratch(in: directory)
                 let output = HistoryOutput(asJSON ? HistoryJSON() : HistoryText(key), since: since)
                 let history = KeyHistory(key: key, output: output, scratch: scratch, replay: try ScratchReplay(scratch))
                 switch kind {
-                case .followed(let directory): try history.list(ContinuousBackupLogs(in: directory, since: since))
+                case .continuousBackup(let directory): try history.list(ContinuousBackupLogs(in: directory, since: since))
                 case .node, .replica: try history.list(SQLSource(path, scratch))
                 case .backup, .file, .tableWithoutLog:
                     throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")
@@ -42,18 +42,20 @@ package struct KeyHistory {
     }
 
     private func list(_ logs: ContinuousBackupLogs) throws {
-        defer { withExtendedLifetime(logs.hold) {} }
+        defer { withExtendedLifetime(logs.readLock) {} }
         for (index, generation) in logs.generations.enumerated() {
             let isContinued = logs.generations.dropFirst(index + 1).first?.isContinuation == true
             for shard in holders(in: generation.cluster) ?? generation.stretches.map(\.shard) {
                 guard let stretch = generation.stretches.first(where: { $0.shard == shard }) else { continue }
                 try stretch.copySnapshot(replay.table)
-                try ReplayedChanges(of: key, in: shard, repeatedUpTo: stretch.repeatedUpTo, generation.cluster?.nodeNames ?? [:], output)
-                    .list(stretch.log, in: replay, snapshotTime: generation.times.lowerBound, committing: isContinued ? nil : [:])
+                try ReplayedChanges(
+                    of: key, in: shard, overlapEndSlot: stretch.overlapEndSlot, generation.cluster?.nodeNames ?? [:], output
+                )
+                .list(stretch.log, in: replay, snapshotTime: generation.times.lowerBound, committing: isContinued ? nil : [:])
             }
         }
         output.note(gaps: logs.warnings)
-        output.notes.append(logs.reach)
+        output.notes.append(logs.coverageMessage)
     }
 
     private func list(_ source: SQLSource) throws {
@@ -63,7 +65,8 @@ package struct KeyHistory {
         guard !own.isEmpty else {
             throw ExitFailure.configuration("\(source.path) has no table of this key's shard: ask another node, or a continuous backup")
         }
-        let tables = try SQLTables(source, scratch: scratch, staysOpen: false).all(only: own, isPartial: true, key: Database.name(of: key))
+        let tables = try SQLTables(source, scratch: scratch, isLongRunning: false).all(
+            selectedShards: own, allowsPartialAnswer: true, key: Database.name(of: key))
         for shard in way {
             guard let table = tables.first(where: { $0.table.name == shard })?.table, let replica = table.replica else {
                 let note = "this node lacks \(shard), and so the key's changes there: ask another node, or a continuous backup"
@@ -79,7 +82,7 @@ package struct KeyHistory {
             output.note(gaps: table.missingWriteWarnings)
             output.notes += try table.caveats()
         }
-        if !tables.contains(where: { $0.table.progress.keyTransfers.serves(key) }) {
+        if !tables.contains(where: { $0.table.storedTable.keyTransfers.serves(key) }) {
             output.note(gaps: ["THE KEY IS IN ANOTHER SHARD NOW, whose changes are not listed"])
         }
     }
@@ -89,17 +92,18 @@ package struct KeyHistory {
         let log = copy.log
         let names = try replica.nodeNames()
         let base = try copy.copyOldestTable(to: replay.table) { output.notes.append($0) }
-        var listed = ListedChanges(of: key, in: table)
+        var listed = ChangesWithoutReplay(of: key, in: table)
         let areAllKnown = try base == log.slotBeforeFirstEntry || listed.list(log, through: base ?? log.lastSlot, names, to: output)
         if base != nil {
-            try ReplayedChanges(of: key, in: table.name, repeatedUpTo: nil, names, output).list(log, in: replay, committing: table.commits)
+            try ReplayedChanges(of: key, in: table.name, overlapEndSlot: nil, names, output).list(
+                log, in: replay, committing: table.commits)
         }
         if !areAllKnown {
             output.notes.append("? is a value that can't be known without an older table; that command may also have changed nothing")
         }
-        let reach =
+        let coverageMessage =
             log.slotBeforeFirstEntry == .none
-            ? "its beginning" : "\(TimeText.of((copy.firstStamp ?? table.progress.lastAppliedStamp).rawValue)) only"
-        output.notes.append("the log of \(table.name) reaches back to \(reach); decree backup --follow keeps what a node drops")
+            ? "its beginning" : "\(TimeText.of((copy.firstStamp ?? table.storedTable.lastAppliedStamp).rawValue)) only"
+        output.notes.append("the log of \(table.name) reaches back to \(coverageMessage); decree backup --follow keeps what a node drops")
     }
 }

@@ -49,7 +49,7 @@ struct ElementChanges {
 
 /// Reads a key after each of its changes. It keeps a copy of a collection's elements, since the table no longer has the removed ones.
 struct ValueTracker {
-    private static let pageCount = 256
+    private static let elementsPerPage = 256
 
     private let key: Key
     private var collectionID: UInt64?
@@ -86,7 +86,7 @@ struct ValueTracker {
             .map { ($0.subkey, try rows.element(at: $0.subkey, of: collection.id)) }
         }
         var all: [(Bytes, Bytes?)] = []
-        while case let page = try rows.elements(in: range, of: collection.id, limit: Self.pageCount), let last = page.last {
+        while case let page = try rows.elements(in: range, of: collection.id, limit: Self.elementsPerPage), let last = page.last {
             all += page.map { ($0.subkey, $0.value) }
             range = range.following(last.subkey)
         }

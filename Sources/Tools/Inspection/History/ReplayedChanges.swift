@@ -11,14 +11,14 @@ final class ReplayedChanges {
     private let nodeNames: [NodeID: String]
     private let output: HistoryOutput
     /// The changes up to this slot were already listed.
-    private let repeatedUpTo: Slot?
+    private let overlapEndSlot: Slot?
     private var tracker: ValueTracker
     private var expiresAt: UInt64?
 
-    init(of key: Key, in shard: String, repeatedUpTo: Slot?, _ nodeNames: [NodeID: String], _ output: HistoryOutput) {
+    init(of key: Key, in shard: String, overlapEndSlot: Slot?, _ nodeNames: [NodeID: String], _ output: HistoryOutput) {
         self.key = key
         self.shard = shard
-        self.repeatedUpTo = repeatedUpTo
+        self.overlapEndSlot = overlapEndSlot
         self.nodeNames = nodeNames
         self.output = output
         tracker = ValueTracker(key)
@@ -32,7 +32,7 @@ final class ReplayedChanges {
         let (slot, stamp, _) = try replay.table.appliedPosition()
         // After a gap, the table of a restored cluster may have a stamp from before the gap.
         let time = (output.hasBegun ? snapshotTime : nil) ?? stamp.rawValue
-        var first = repeatedUpTo == nil ? HistoryLine(shard: shard, slot: slot, time: time, cause: .snapshot) : nil
+        var first = overlapEndSlot == nil ? HistoryLine(shard: shard, slot: slot, time: time, cause: .snapshot) : nil
         // A shard that will receive the key from another one starts empty, which says nothing about the key.
         if slot == .none, output.hasBegun { first = nil }
         var observer = BackupTable.ReplayObserver()
@@ -52,7 +52,7 @@ final class ReplayedChanges {
     }
 
     private func add(_ change: KeyChangeTracer.Change, _ value: KeyValue) throws {
-        guard change.appliedAt > repeatedUpTo ?? .none else { return }
+        guard change.appliedAt > overlapEndSlot ?? .none else { return }
         var line = HistoryLine(change.mutation, of: key, in: shard, from: change.origin, nodeNames)
         line.value = value
         line.appliedAt = change.appliedAt

@@ -32,8 +32,8 @@ package enum DemoCluster {
         }
         for node in nodes { try node.start() }
         nodes.waitUntilServing()
-        show(welcome(layout, nodes, distance: distance))
-        events.listen()
+        show(welcomeText(layout, nodes, distance: distance))
+        events.forwardStandardInput()
         loop: for await event in events.stream {
             switch event {
             case .interrupted: break loop
@@ -49,7 +49,7 @@ package enum DemoCluster {
         if let text { StandardOutput.write(lines: text + "\n") }
     }
 
-    private static func welcome(_ layout: DemoLayout, _ nodes: [DemoNode], distance: Int) -> String {
+    private static func welcomeText(_ layout: DemoLayout, _ nodes: [DemoNode], distance: Int) -> String {
         let ports = nodes.map(\.description.client.port)
         let first = nodes[0]
         let shard = layout.cluster.shards[0].name
@@ -72,12 +72,12 @@ package enum DemoCluster {
               sqlite3 -readonly \(layout.data(of: first.description))/\(shard)/ledger.sqlite 'SELECT * FROM log_entries'
               \(ProcessSetup.arguments[0]) status --endpoint \(first.description.client)
               kill -9 \(first.processID ?? 0)      kills \(first.description.datacenter); press Enter here to start it again
-            \(distance > 0 ? tour(layout, distance: distance) : "")
+            \(distance > 0 ? latencyExamples(layout, distance: distance) : "")
             Ctrl-C stops all three; what was acknowledged stays in \(layout.directory)/.
             """
     }
 
-    private static func tour(_ layout: DemoLayout, distance: Int) -> String {
+    private static func latencyExamples(_ layout: DemoLayout, distance: Int) -> String {
         let clients = layout.cluster.nodes.map { "time redis-cli -p \($0.client.port) -r 20" }
         let far = clients[clients.count - 1]
         let isOn = layout.cluster.settings.reads == .everywhere

@@ -23,7 +23,7 @@ struct DemoEvents {
     }
 
     /// Sends the lines of standard input to the stream, until the input ends.
-    func listen() {
+    func forwardStandardInput() {
         let sink = sink
         Thread.detachNewThread {
             while let line = readLine() { sink.yield(.typed(line)) }

@@ -24,19 +24,19 @@ struct DemoLayout {
         self.directory = directory
         let path = directory + "/cluster.yaml"
         let former: String? = if FileLookup.mayExist(path) { try ParsedFile(path: path).text } else { nil }
-        let text = Self.routed(former ?? Self.clusterText(port: port), isRelayed: isRelayed)
+        let text = Self.rewritingPeerAddresses(former ?? Self.clusterText(port: port), isRelayed: isRelayed)
         cluster = try ParsedFile(text: text, name: path).cluster
         guard !isRelayed || relayedPorts.count == cluster.nodes.count else {
             throw ExitFailure.configuration("\(path) has nodes that the demo has not written: --distance needs another --data")
         }
-        try checkPort(port, in: path)
-        try checkPorts()
+        try checkFirstPortMatches(port, in: path)
+        try checkPortsAreFree()
         guard text != former else { return }
         try OutputFile.makeDirectories(directory)
         try OutputFile.write(text, to: path)
     }
 
-    private func checkPort(_ port: Int, in path: String) throws(ExitFailure) {
+    private func checkFirstPortMatches(_ port: Int, in path: String) throws(ExitFailure) {
         let found = cluster.nodes[0].client.port
         guard found == port else {
             throw ExitFailure.configuration(
@@ -45,10 +45,10 @@ struct DemoLayout {
     }
 
     /// Throws if a port is in use. One clear error is better than three nodes that exit immediately.
-    private func checkPorts() throws(ExitFailure) {
+    private func checkPortsAreFree() throws(ExitFailure) {
         for node in cluster.nodes {
             let addresses = [("client", node.client), ("peer", node.peer)] + (node.http.map { [("http", $0)] } ?? [])
-            for (role, address) in addresses where !PortCheck.isFree(node.listening(for: address)) {
+            for (role, address) in addresses where !PortCheck.isFree(node.listenAddress(for: address)) {
                 throw ExitFailure.unavailable(
                     "port \(address.port) (\(role) port of \(node.name)) is in use: is another demo running? Else choose others: --port 8001 --data OTHER"
                 )
@@ -57,7 +57,7 @@ struct DemoLayout {
     }
 
     /// Switches the peer addresses to or from the relay, since the same directory may run with and without `--distance`.
-    private static func routed(_ text: String, isRelayed: Bool) -> String {
+    private static func rewritingPeerAddresses(_ text: String, isRelayed: Bool) -> String {
         isRelayed
             ? text.replacing(/peer: 127\.0\.0\.1:(\d+),/) { "peer: \(relayHost):\($0.1), listen: 127.0.0.1," }
             : text.replacing(/peer: 127\.0\.0\.2:(\d+), listen: 127\.0\.0\.1,/) { "peer: 127.0.0.1:\($0.1)," }

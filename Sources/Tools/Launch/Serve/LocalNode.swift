@@ -21,16 +21,16 @@ package struct LocalNode {
     /// The address for commands on this machine. With TLS it is the one that the node's certificate names.
     package func endpoint() throws(ExitFailure) -> String {
         let preview = try preview()
-        return Self.reaching(preview.cluster.encryption == nil ? preview.listeningAddress : preview.node.client).description
+        return Self.connectableAddress(preview.cluster.encryption == nil ? preview.listeningAddress : preview.node.client).description
     }
 
     /// Pings the node, and returns the address at which it answered. An error that demands a login or TLS counts as an answer.
     package func ping() throws(ExitFailure) -> String {
-        let address = Self.reaching(try preview().listeningAddress)
+        let address = Self.connectableAddress(try preview().listeningAddress)
         do throws(QueryError) {
             _ = try NodeClient(address, NodeAccess(endpoint: address.description)).ask(["PING"], timeoutSeconds: Self.pingSeconds)
         } catch {
-            guard error.isAnswer else { throw .unavailable("\(error)") }
+            guard error.serverReplied else { throw .unavailable("\(error)") }
         }
         return address.description
     }
@@ -47,7 +47,7 @@ package struct LocalNode {
         try NodePreview(configurationPath: configurationPath, nodeName: name, directory: directory)
     }
 
-    private static func reaching(_ address: Address) -> Address {
+    private static func connectableAddress(_ address: Address) -> Address {
         let loopback = ["0.0.0.0": "127.0.0.1", "::": "::1"]
         return Address(host: loopback[address.host] ?? address.host, port: address.port)
     }

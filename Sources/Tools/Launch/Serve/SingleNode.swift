@@ -45,8 +45,8 @@ package struct SingleNode {
                 "\(node.directory) has files, and no cluster.yaml: name its cluster file with --config, or an empty directory with --data")
         }
         let file = try SingleNodeFile.changed(try SingleNodeFile.first(of: node), by: settings, path: path)
-        try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
-        try checkPorts(of: file.cluster.nodes[0])
+        try checkLogin(file.cluster, at: file.cluster.nodes[0].client, isManagedByOptions: true)
+        try checkPortsAreFree(of: file.cluster.nodes[0])
         try OutputFile.makeDirectories(node.directory)
         try OutputFile.write(file.text, to: path)
     }
@@ -54,27 +54,27 @@ package struct SingleNode {
     private func update() throws(ExitFailure) {
         let former = try ParsedFile(path: path)
         let preview = try node.preview()
-        guard SingleNodeFile.followsOptions(former.cluster), SingleNodeFile.followsOptions(preview.cluster) else {
-            return try keep(preview)
+        guard SingleNodeFile.isManagedByOptions(former.cluster), SingleNodeFile.isManagedByOptions(preview.cluster) else {
+            return try checkOptionsAgainstFile(preview)
         }
         let file = try SingleNodeFile.changed(former, by: settings, path: path)
-        try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
+        try checkLogin(file.cluster, at: file.cluster.nodes[0].client, isManagedByOptions: true)
         guard file.text != former.text else { return }
         // Lock the directory, since a node that is running in it would adopt the new users immediately.
         let lock: NodeDirectoryLock
         do throws(StorageError) { lock = try NodeDirectoryLock(directory: node.directory) } catch { throw ExitFailure(error) }
         defer { lock.release() }
-        try checkPorts(of: file.cluster.nodes[0])
+        try checkPortsAreFree(of: file.cluster.nodes[0])
         try file.store(at: path)
     }
 
     /// Checks the options against a file that must not change, since peers rely on it. The cluster's original command line still passes.
-    private func keep(_ preview: NodePreview) throws(ExitFailure) {
+    private func checkOptionsAgainstFile(_ preview: NodePreview) throws(ExitFailure) {
         let own = preview.node
         guard settings.port ?? own.client.port == own.client.port else {
             throw .configuration("\(path) gives \(node.name) the port \(own.client.port): edit that file, or name another --data")
         }
-        try checkLogin(preview.cluster, at: preview.listeningAddress, followsOptions: false)
+        try checkLogin(preview.cluster, at: preview.listeningAddress, isManagedByOptions: false)
         let sentinelPort = own.sentinel?.port ?? 0
         let mode = preview.cluster.settings.clusterMode
         let socket = try settings.socket(after: own.socket)
@@ -89,18 +89,18 @@ package struct SingleNode {
         printWarning("--bind and --http-port have no effect on a node that is set up for peers: \(path) has its addresses")
     }
 
-    private func checkLogin(_ cluster: ClusterDescription, at address: Address, followsOptions: Bool) throws(ExitFailure) {
+    private func checkLogin(_ cluster: ClusterDescription, at address: Address, isManagedByOptions: Bool) throws(ExitFailure) {
         let hasGeneratedUsers = SingleNodeFile.hasGeneratedUsers(cluster)
-        if followsOptions, hasGeneratedUsers, settings.login == nil {
+        if isManagedByOptions, hasGeneratedUsers, settings.login == nil {
             throw .configuration("\(path) asks for a password, and DECREE_PASSWORD is not set: set it, or give --no-password")
         }
         let login = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
         let source = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
         // If the operator has defined other users, DECREE_PASSWORD may be meant only for client commands.
         let expectsPassword = cluster.users == nil || (settings.login == .password && hasGeneratedUsers)
-        let isExposed = (expectsPassword || (settings.host != nil && followsOptions)) && !PortCheck.isLoopback(address)
+        let isExposed = (expectsPassword || (settings.host != nil && isManagedByOptions)) && !PortCheck.isLoopback(address)
         if isExposed, login.isOpen, settings.login != .open {
-            let takesPassword = followsOptions && cluster.users == nil && !login.isDefaultOverridden
+            let takesPassword = isManagedByOptions && cluster.users == nil && !login.isDefaultOverridden
             let advice = takesPassword ? "set DECREE_PASSWORD" : "give the user default a password (\(source))"
             throw .configuration(
                 "everybody who reaches \(address) could read and write: \(advice), or allow that with --no-password")
@@ -111,7 +111,7 @@ package struct SingleNode {
         if settings.login == .open, !login.isOpen { printWarning("--no-password has no effect: \(source)") }
     }
 
-    private func checkPorts(of own: NodeDescription) throws(ExitFailure) {
+    private func checkPortsAreFree(of own: NodeDescription) throws(ExitFailure) {
         guard PortCheck.isFree(Address(host: own.client.host, port: 0)) else {
             throw .unavailable("this machine does not have the address \(own.client.host): choose another one with --bind, such as 0.0.0.0")
         }

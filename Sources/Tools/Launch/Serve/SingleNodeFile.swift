@@ -23,7 +23,7 @@ enum SingleNodeFile {
     }
 
     /// Whether the options may still rewrite the file. False once an operator has added nodes, or set up the addresses for them.
-    static func followsOptions(_ cluster: ClusterDescription) -> Bool {
+    static func isManagedByOptions(_ cluster: ClusterDescription) -> Bool {
         cluster.nodes.count == 1 && cluster.nodes.allSatisfy { $0.peer.host == client.host && $0.listen == nil }
     }
 
@@ -72,7 +72,7 @@ enum SingleNodeFile {
 
     private static func text(of file: ParsedFile, with login: SingleNodeSettings.Login?) -> String {
         if login == .password, file.cluster.users == nil {
-            return file.text + (file.text.last?.isNewline == true ? "" : "\n") + Secret.usersField
+            return file.text + (file.text.last?.isNewline == true ? "" : "\n") + Secret.defaultUsersYAML
         }
         guard login == .open, hasGeneratedUsers(file.cluster) else { return file.text }
         let lines = file.text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)

@@ -10,9 +10,9 @@ package struct BalanceRun {
     private let path: String
     private let access: NodeAccess
     /// The shards of `--split`. If there are any, the advice is only to split them.
-    private let splitting: [String]
+    private let shardsToSplit: [String]
     /// The nodes of `--drain`. If there are any, the advice is only to drain them.
-    private let draining: [String]
+    private let nodesToDrain: [String]
     /// When this process last split each shard. A shard's files shrink only some minutes after a split.
     private var splitAt: [String: Int] = [:]
     /// Why an advised split failed. It is thrown after the rest of the advice was carried out.
@@ -20,16 +20,18 @@ package struct BalanceRun {
 
     private static let secondsBetweenSplits: Int = 3600
 
-    package init(path: String, splitting: [String], draining: [String], access: NodeAccess) {
+    package init(path: String, shardsToSplit: [String], nodesToDrain: [String], access: NodeAccess) {
         self.path = path
-        self.splitting = splitting
-        self.draining = draining
+        self.shardsToSplit = shardsToSplit
+        self.nodesToDrain = nodesToDrain
         self.access = access
     }
 
     package mutating func advise() throws(ExitFailure) {
-        let (file, status): (ParsedFile, ClusterStatus) = try present()
-        if try edited(file, status) != file.rows { printNow("write this into \(path), and run decree apply for \(status.title(access))") }
+        let (file, status): (ParsedFile, ClusterStatus) = try currentFileAndStatus()
+        if try rowsWithAdvice(file, status) != file.rows {
+            printNow("write this into \(path), and run decree apply for \(status.title(access))")
+        }
     }
 
     /// Writes the advice into the file, and applies it. The file must match the running cluster: any other would have an operator's
@@ -41,7 +43,7 @@ package struct BalanceRun {
     }
 
     private mutating func carryOutAdvice(waitSeconds: Int) throws(ExitFailure) {
-        let (file, status): (ParsedFile, ClusterStatus) = try present()
+        let (file, status): (ParsedFile, ClusterStatus) = try currentFileAndStatus()
         var change = try ClusterChange(file, path: path, access: access, epoch: nil, waitSeconds: waitSeconds)
         guard change.map.next == change.map.former else {
             throw .configuration("the cluster does not run with \(path): see the difference with decree apply --plan, and apply it first")
@@ -50,14 +52,14 @@ package struct BalanceRun {
             try change.run()
             // Files shrink only minutes after a split, so the advice right after one would be to split again.
             let isOfShards = unfinished.contains("shards/")
-            if !draining.isEmpty || splitting.isEmpty && !isOfShards { return try carryOutAdvice(waitSeconds: waitSeconds) }
+            if !nodesToDrain.isEmpty || shardsToSplit.isEmpty && !isOfShards { return try carryOutAdvice(waitSeconds: waitSeconds) }
             // The unfinished change may come from an earlier run of this same command, which must not split its shards again.
             let changed = unfinished.split { $0 == "," || $0 == " " }
-            let left = splitting.filter { !changed.contains("shards/\($0)") }
+            let left = shardsToSplit.filter { !changed.contains("shards/\($0)") }
             guard !left.isEmpty else { return }
             throw .unavailable("this has only finished an earlier change: run it again to split \(NameList.text(left)), unless that did")
         }
-        let next = try file.with(try edited(file, status), name: path)
+        let next = try file.with(try rowsWithAdvice(file, status), name: path)
         guard next.rows != file.rows else { return }
         change = try ClusterChange(next, path: path, access: access, epoch: change.map.former.epoch, waitSeconds: waitSeconds)
         guard try change.showPlan() else { return }
@@ -83,7 +85,7 @@ package struct BalanceRun {
     }
 
     /// The cluster file and the status of its nodes. A read-only file lacks the edits of earlier runs, so the map's rows are used instead.
-    private func present() throws(ExitFailure) -> (file: ParsedFile, status: ClusterStatus) {
+    private func currentFileAndStatus() throws(ExitFailure) -> (file: ParsedFile, status: ClusterStatus) {
         let file = try ParsedFile(path: path)
         let addresses = try MapChange.currentAddresses(access, file.cluster, path)
         let status = ClusterStatus.gather(file.cluster, access, at: addresses).withoutMisdirectedReplies
@@ -94,7 +96,7 @@ package struct BalanceRun {
     }
 
     private func printMissingLines(of next: ParsedFile) throws(ExitFailure) {
-        let keys = next.rows.keys(changedSince: try ParsedFile(path: path).rows).filter { !ClusterRows.remembered.contains($0) }
+        let keys = next.rows.keys(changedSince: try ParsedFile(path: path).rows).filter { !ClusterRows.rowsAddedByApply.contains($0) }
         guard !keys.isEmpty else { return }
         printNow(
             "\(path) is read-only, so only the cluster changes. Give its source these lines, or the next decree apply reverts them:")
@@ -105,25 +107,25 @@ package struct BalanceRun {
         for key in keys { printNow("  \(key.drop { $0 != "/" }.dropFirst()): \(rows.values[key] ?? "(delete this line)")") }
     }
 
-    private func drained(_ file: ParsedFile, placed: ClusterDescription) throws(ExitFailure) -> ClusterRows {
-        let drain = try NodeDrain(draining, of: placed)
+    private func rowsAfterDrain(_ file: ParsedFile, placed: ClusterDescription) throws(ExitFailure) -> ClusterRows {
+        let drain = try NodeDrain(nodesToDrain, of: placed)
         var rows = file.rows
         drain.edit(&rows)
         printLines(rows.keys(changedSince: file.rows), of: rows)
-        if rows == file.rows { printNow("no shard has a replica on \(NameList.text(draining)): there is nothing to change") }
+        if rows == file.rows { printNow("no shard has a replica on \(NameList.text(nodesToDrain)): there is nothing to change") }
         return rows
     }
 
     /// Prints the advice, and returns the file's rows with the advice applied.
-    private mutating func edited(_ file: ParsedFile, _ status: ClusterStatus) throws(ExitFailure) -> ClusterRows {
+    private mutating func rowsWithAdvice(_ file: ParsedFile, _ status: ClusterStatus) throws(ExitFailure) -> ClusterRows {
         var rows = file.rows
-        for shard in Set(splitting).sorted() { try split(shard, of: file.cluster, in: &rows, status) }
-        guard splitting.isEmpty else { return rows }
+        for shard in Set(shardsToSplit).sorted() { try split(shard, of: file.cluster, in: &rows, status) }
+        guard shardsToSplit.isEmpty else { return rows }
         let running: ClusterDescription? = status.nodes.first { $0.status != nil }.flatMap {
             try? MapChange.cluster(of: $0.name, status, access)
         }
         let placed = running.flatMap { try? RememberedRows.add(of: $0, to: file, name: path).cluster } ?? file.cluster
-        guard draining.isEmpty else { return try drained(file, placed: placed) }
+        guard nodesToDrain.isEmpty else { return try rowsAfterDrain(file, placed: placed) }
         if case let silent = status.nodes.filter({ $0.status == nil && placed.node(named: $0.name)?.isDrained != true }).map(\.name),
             !silent.isEmpty
         {

@@ -20,7 +20,7 @@ package struct BootstrapGate {
     }
 
     /// Why the map can't be written yet. Nil if it can.
-    package func delay(_ status: ClusterStatus) -> String? {
+    package func waitReason(_ status: ClusterStatus) -> String? {
         moves.first { !mayMove($0.shard, awayFrom: $0.leaving, status) }.map {
             "\($0.shard.name) can't move before it has begun on its present nodes: decree status says what it waits for"
         }

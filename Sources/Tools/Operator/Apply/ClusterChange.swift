@@ -44,13 +44,15 @@ package struct ClusterChange {
         if let blocker = missingMajority(status, among: map.running) { throw .unavailable(blocker) }
         // A new shard is created on its target nodes, and needs no move.
         let known = Set(map.running.shards.map(\.name))
-        let moves = changes.moves(status).filter { known.contains($0.shard) || !$0.present.isEmpty }
+        let moves = changes.moves(status).filter { known.contains($0.shard) || !$0.currentMembers.isEmpty }
         let leaders = changes.leaderMoves(status).map { "\($0.shard): \($0.line)" }
         let lines =
             map.plan + removals.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
         printNow("using \(status.title(access))")
         for line in lines + ClusterFindings.risks(of: cluster).map({ "warning: \($0)" }) { printNow(line) }
-        if lines.isEmpty, let keys = status.unservedKeys { throw .unavailable("\(keys), and no step can change that: see decree status") }
+        if lines.isEmpty, let keys = status.unservedKeysMessage {
+            throw .unavailable("\(keys), and no step can change that: see decree status")
+        }
         if lines.isEmpty { printNow("every shard is where \(path) wants it: there is nothing to do") }
         return !lines.isEmpty
     }
@@ -60,16 +62,16 @@ package struct ClusterChange {
         try moveMapFromRemovedNodes()
         try map.wait {
             let status = map.status()
-            return removals.delay(status) ?? BootstrapGate(from: map.running, to: cluster).delay(status)
+            return removals.waitReason(status) ?? BootstrapGate(from: map.running, to: cluster).waitReason(status)
         }
-        try callOffSplits()
+        try cancelSplits()
         try map.run()
         try map.wait { missingMajority(map.status(), among: cluster) }
         var deadline = Deadline(Double(waitSeconds))
         while true {
-            let status = map.status().withMap
+            let status = map.status().includingMapAsShard
             guard status.newestMap?.epoch ?? 0 <= map.next.epoch else { throw ClusterMap.conflict }
-            guard let round = changes.advance(status, at: time(nil), ask: commands(status)) else {
+            guard let round = changes.advance(status, at: time(nil), ask: commandSender(status)) else {
                 try finishAddedShards()
                 try map.finish()
                 printNow("every shard is where \(path) wants it")
@@ -95,7 +97,7 @@ package struct ClusterChange {
         let map = map
         try map.wait {
             let status = map.status()
-            let left = changes.deleteRemovedShards(status, commands(status))
+            let left = changes.deleteRemovedShards(status, commandSender(status))
             return left.isEmpty ? nil : "a node still has the files of \(NameList.text(left)): run this again"
         }
     }
@@ -110,7 +112,7 @@ package struct ClusterChange {
         ShardRemovals(from: map.running, isFromNodeFile: map.former.epoch <= ClusterMap.firstEpoch, to: cluster)
     }
 
-    private var removed: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }
+    private var removedNodes: [String] { map.running.nodes.map(\.name).filter { cluster.node(named: $0) == nil } }
 
     // MARK: Before anything is changed
 
@@ -119,7 +121,7 @@ package struct ClusterChange {
     private func statusAfterElections() throws(ExitFailure) -> ClusterStatus {
         let deadline = Deadline(Double(min(waitSeconds, Self.electionSecondsMax)))
         while true {
-            let status = map.status().withMap
+            let status = map.status().includingMapAsShard
             let awaited = removals.awaitedMoves(status) + cluster.shards.compactMap { awaitedSplit(before: $0, status) }
             let unknown = awaited.filter { move in !move.isReported && map.running.shards.contains { $0.name == move.shard } }
             if unknown.isEmpty || !deadline.pause(milliseconds: Self.pollMilliseconds) {
@@ -130,7 +132,7 @@ package struct ClusterChange {
     }
 
     private func checkPlan(_ status: ClusterStatus) throws(ExitFailure) {
-        if !removed.isEmpty { try checkRemovals(ClusterStatus.gather(map.running, access)) }
+        if !removedNodes.isEmpty { try checkRemovals(ClusterStatus.gather(map.running, access)) }
         if let blocker = removals.blocker(status) { throw .configuration(blocker) }
         for shard in cluster.shards {
             try checkReplicaMove(shard, status)
@@ -141,15 +143,15 @@ package struct ClusterChange {
     }
 
     private func checkRemovals(_ status: ClusterStatus) throws(ExitFailure) {
-        let removed = removed
-        if let entry = access.routes.entry?.status.node, removed.contains(entry),
+        let removedNodes = removedNodes
+        if let entry = access.routes.entry?.status.node, removedNodes.contains(entry),
             status.nodes.contains(where: { $0.name != entry && $0.via != nil })
         {
             throw .configuration("\(entry) relays this command, and exits once it is removed: name a node that stays with --endpoint")
         }
         for shard in map.running.shards {
             let placed = map.running.nodes(of: shard).compactMap { map.running.node($0)?.name }
-            guard let node = (status.voters(of: shard.name) ?? placed).first(where: removed.contains) else { continue }
+            guard let node = (status.voters(of: shard.name) ?? placed).first(where: removedNodes.contains) else { continue }
             throw .configuration(
                 "\(node) still has a replica of \(shard.name): keep the node in \(path) until decree balance --drain \(node) --apply has moved that"
             )
@@ -179,7 +181,7 @@ package struct ClusterChange {
     /// A shard's members before a move. Nil if they do not change, or if it has none yet. Without a leader it uses the known voters, so
     /// that an election does not let a move skip the checks.
     private func formerMembers(in move: ReplicaMove, _ status: ClusterStatus) -> [String]? {
-        let members = move.present.isEmpty ? status.voters(of: move.shard) ?? [] : move.present
+        let members = move.currentMembers.isEmpty ? status.voters(of: move.shard) ?? [] : move.currentMembers
         return members.isEmpty || Set(members) == Set(move.wanted) ? nil : members
     }
 
@@ -199,21 +201,21 @@ package struct ClusterChange {
     /// Moves the map's replicas off the nodes that are being removed. This comes first, since the others stop talking to a removed node.
     private mutating func moveMapFromRemovedNodes() throws(ExitFailure) {
         let map = map
-        let removed = removed
-        guard !removed.isEmpty else { return }
+        let removedNodes = removedNodes
+        guard !removedNodes.isEmpty else { return }
         try map.wait {
-            let status = ClusterStatus.gather(map.running, access).withMap
-            guard changes.moveMap(of: map.running, awayFrom: removed, status, ask: commands(status)) else { return nil }
-            return "the map has not left \(removed.joined(separator: ", ")): check decree status, and run this again"
+            let status = ClusterStatus.gather(map.running, access).includingMapAsShard
+            guard changes.moveMap(of: map.running, awayFrom: removedNodes, status, ask: commandSender(status)) else { return nil }
+            return "the map has not left \(removedNodes.joined(separator: ", ")): check decree status, and run this again"
         }
     }
 
     /// Cancels the splits of removed shards. It runs before the map is written, since nodes with the new map seek the keys only in the
     /// source.
-    private func callOffSplits() throws(ExitFailure) {
+    private func cancelSplits() throws(ExitFailure) {
         try map.wait { () throws(ExitFailure) in
             let status = map.status()
-            guard let (shard, error) = removals.callOffSplits(status, ask: commands(status)) else { return nil }
+            guard let (shard, error) = removals.cancelSplits(status, ask: commandSender(status)) else { return nil }
             let text = "the split of \(shard) can't be called off: \(error.reason)"
             if error.code == .err { throw .configuration(text) }
             return text
@@ -228,7 +230,7 @@ package struct ClusterChange {
                 guard let leader = status.leader(of: shard.name) else {
                     return "\(shard.name) has no leader: it begins once all nodes answer"
                 }
-                let reply = commands(status)(leader, ["LIBRARIES", shard.name], 15)
+                let reply = commandSender(status)(leader, ["LIBRARIES", shard.name], 15)
                 let problem = "\(shard.name) lacks the function libraries"
                 switch reply {
                 case .success(let answer): return answer == .ok ? nil : "\(problem) (\(answer.text ?? "no answer")): run this again"
@@ -238,7 +240,7 @@ package struct ClusterChange {
         }
     }
 
-    private func commands(_ status: ClusterStatus) -> ShardChanges.Ask {
+    private func commandSender(_ status: ClusterStatus) -> ShardChanges.SendCommand {
         { [access] node, arguments, seconds in
             Result { () throws(QueryError) in try status.ask(node, arguments, access, seconds: seconds) }
         }

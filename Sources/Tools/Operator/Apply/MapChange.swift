@@ -19,11 +19,11 @@ struct MapChange {
     private let access: NodeAccess
     private let waitSeconds: Int
     /// The file's effect on each node that answered, by name.
-    private let effects: [String: FileEffect]
+    private let effects: [String: ClusterFileEffect]
     private let reads: ReadsChange
 
     /// How long to retry reading the map. A new cluster needs time to create it, and an election takes time too.
-    private static let readingSeconds = 10
+    private static let readTimeoutSeconds = 10
     private static let timeoutSeconds = 30
     private static let endpointAdvice: String =
         "if the file changes addresses, or they are out of reach, name a present one with decree apply --endpoint HOST:PORT"
@@ -42,7 +42,7 @@ struct MapChange {
         }
         func gather() -> ClusterStatus { .gather(given.cluster, access, at: present) }
         do throws(ExitFailure) { try Self.checkNodes(gather(), path) } catch { throw endpointFailure ?? error }
-        let (node, json) = try Self.askMap([], access, seconds: min(waitSeconds, Self.readingSeconds), status: gather)
+        let (node, json) = try Self.askMap([], access, seconds: min(waitSeconds, Self.readTimeoutSeconds), status: gather)
         let former = try ClusterMap(json: json.text ?? "")
         let running =
             if former.epoch > ClusterMap.firstEpoch { try former.rows.cluster(source: "the map") } else {
@@ -51,7 +51,7 @@ struct MapChange {
         if let endpointFailure {
             // If the endpoint was a tunnel that has closed, the file's addresses may lead to another cluster of the same name.
             let isOwn = running.nodes.contains { $0.client.description == access.endpoint }
-            guard isOwn || given.rows.keys(changedSince: former.rows).allSatisfy(ClusterRows.remembered.contains) else {
+            guard isOwn || given.rows.keys(changedSince: former.rows).allSatisfy(ClusterRows.rowsAddedByApply.contains) else {
                 throw endpointFailure
             }
             printNow("\(access.endpoint) gives no status (\(endpointFailure)): going on with the addresses of \(path)")
@@ -60,7 +60,7 @@ struct MapChange {
         reads = ReadsChange(from: running, to: given.cluster)
         let file = try RememberedRows.add(of: running, to: given, name: path)
         self.file = file
-        var effects: [String: FileEffect] = [:]
+        var effects: [String: ClusterFileEffect] = [:]
         for node in status.nodes where node.status != nil {
             effects[node.name] = try Self.effect(of: file, path, on: node.name, status, access)
         }
@@ -151,13 +151,13 @@ struct MapChange {
         try Deadline(Double(waitSeconds)).require(no: blocker)
     }
 
-    private func names(_ effect: FileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
+    private func names(_ effect: ClusterFileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
 
     /// Sends `DECREE MAP TAKE` to a node. Nil if the node does not answer.
     private func sendMapTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> Reply? {
         guard status.answers(node) else { return nil }
         do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + arguments, access, seconds: Self.timeoutSeconds) } catch {
-            guard error.isAnswer, error.code != .busy else { return nil }
+            guard error.serverReplied, error.code != .busy else { return nil }
             throw .unavailable("\(node) has not loaded \(path): \(error.reason)")
         }
     }
@@ -165,9 +165,9 @@ struct MapChange {
     /// Asks a node what effect the file would have on it. Nil if the node does not answer.
     private static func effect(
         of file: ParsedFile, _ path: String, on node: String, _ status: ClusterStatus, _ access: NodeAccess
-    ) throws(ExitFailure) -> FileEffect? {
+    ) throws(ExitFailure) -> ClusterFileEffect? {
         do throws(QueryError) {
-            return try status.ask(node, ["MAP", "CHECK", file.text], access, seconds: timeoutSeconds).text.flatMap(FileEffect.init)
+            return try status.ask(node, ["MAP", "CHECK", file.text], access, seconds: timeoutSeconds).text.flatMap(ClusterFileEffect.init)
         } catch {
             guard error.isFinal else { return nil }
             throw .configuration("\(path) does not fit \(node): \(error.reason)")
@@ -175,7 +175,7 @@ struct MapChange {
     }
 
     static func currentMap(_ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterMap {
-        try ClusterMap(json: askMap([], access, seconds: readingSeconds, status: { status }).reply.text ?? "")
+        try ClusterMap(json: askMap([], access, seconds: readTimeoutSeconds, status: { status }).reply.text ?? "")
     }
 
     static func cluster(of node: String, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterDescription {
@@ -231,7 +231,7 @@ struct MapChange {
         repeat {
             let status = gather()
             let informed = status.nodes.filter { $0.status?.map?.epoch ?? 0 > 0 }
-            if let node = status.withMap.leader(of: ClusterDescription.mapName) ?? informed.randomElement()?.name {
+            if let node = status.includingMapAsShard.leader(of: ClusterDescription.mapName) ?? informed.randomElement()?.name {
                 do throws(QueryError) { return (node, try status.ask(node, ["MAP"] + arguments, access, seconds: timeoutSeconds)) } catch {
                     guard !error.isFinal else { throw .configuration(error.reason) }
                     reason = "\(node): \(error)"

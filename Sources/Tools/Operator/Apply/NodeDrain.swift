@@ -24,7 +24,7 @@ package struct NodeDrain {
         }
         func list(_ ids: [NodeID]) -> String { "[\(ids.compactMap { cluster.node($0)?.name }.joined(separator: ", "))]" }
         var placement = ReplicaPlacement(cluster.nodes.filter { !$0.isDrained && !leaving.contains($0.id) })
-        for shard in cluster.shards { placement.note(cluster.nodes(of: shard)) }
+        for shard in cluster.shards { placement.countReplicas(cluster.nodes(of: shard)) }
         // The line of a removed shard stays in the file, and must not name a node that is gone.
         for shard in cluster.shards + cluster.removedShards where cluster.nodes(of: shard).contains(where: leaving.contains) {
             let present = cluster.nodes(of: shard)

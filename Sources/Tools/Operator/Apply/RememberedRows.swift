@@ -22,7 +22,7 @@ package enum RememberedRows {
         let present = running.shards.filter { counted.contains($0.name) }.map { ($0.name, running.nodes(of: $0)) }
         rows.set("settings/placed", to: text(present, fresh))
         let kept = try rows.cluster(source: name)
-        let hosts: [[NodeID]] = sharing(
+        let hosts: [[NodeID]] = rebalancedHosts(
             kept, with: kept.nodes.filter { !$0.isDrained }.map(\.id).filter { running.node($0) == nil }, movable: counted)
         let placed = zip(kept.shards.map(\.name), hosts).filter { counted.contains($0.0) }
         rows.set("settings/placed", to: hosts == fresh.shards.map(fresh.nodes) ? nil : text(placed, fresh))
@@ -38,7 +38,7 @@ package enum RememberedRows {
     }
 
     /// Moves replicas from the fullest nodes to the new nodes, until these have about as many. No shard loses a datacenter in the process.
-    private static func sharing(_ cluster: ClusterDescription, with new: [NodeID], movable: Set<String>) -> [[NodeID]] {
+    private static func rebalancedHosts(_ cluster: ClusterDescription, with new: [NodeID], movable: Set<String>) -> [[NodeID]] {
         var hosts = cluster.shards.map(cluster.nodes)
         var loads = Dictionary(hosts.joined().map { ($0, 1) }, uniquingKeysWith: +)
         let datacenters = Dictionary(cluster.nodes.map { ($0.id, $0.datacenter) }) { $1 }

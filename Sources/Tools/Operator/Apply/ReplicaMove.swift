@@ -22,9 +22,9 @@ package struct ReplicaMove: Hashable, Sendable {
     /// The members to ask the leader for. They differ from `wanted` while a member changes its role.
     package let next: [String]
     private let wantedWitnesses: [String]
-    private let presentWitnesses: [String]
+    private let currentWitnesses: [String]
     /// The current members, according to the leader. Empty without a leader.
-    package let present: [String]
+    package let currentMembers: [String]
     /// How many bytes a new replica has to copy. 0 if that is unknown.
     package let byteCount: UInt64
     /// Empty once the shard is where it should be.
@@ -39,29 +39,33 @@ package struct ReplicaMove: Hashable, Sendable {
         wantedWitnesses = witnesses
         guard let leader = status.leader(of: name), let view = status.replica(of: name, on: leader) else {
             next = wanted
-            presentWitnesses = []
-            present = []
+            currentWitnesses = []
+            currentMembers = []
             byteCount = 0
             steps = [.wait("it has no leader at the moment")]
             return
         }
         let members = view.members ?? []
-        let present = members.map(\.node)
-        self.present = present
+        let currentMembers = members.map(\.node)
+        self.currentMembers = currentMembers
         byteCount = view.fileBytes ?? 0
-        presentWitnesses = members.filter(\.isWitness).map(\.node)
+        currentWitnesses = members.filter(\.isWitness).map(\.node)
         let next = Self.nextMembers(after: members, wanted: wanted, witnesses: witnesses) { status.replica(of: name, on: $0) != nil }
         self.next = next
-        let missing = next.filter { !present.contains($0) }
-        let left = status.nodes.map(\.name).filter { !wanted.contains($0) && !present.contains($0) }
+        let missing = next.filter { !currentMembers.contains($0) }
+        let left = status.nodes.map(\.name).filter { !wanted.contains($0) && !currentMembers.contains($0) }
         let isStored = status.storesWholeLog(view, shard: name)
-        let preparations = missing.compactMap { Self.preparation($0, name, status, isWitness: witnesses.contains($0), isStored: isStored) }
+        let preparations = missing.compactMap {
+            Self.preparationStep($0, name, status, isWitness: witnesses.contains($0), isStored: isStored)
+        }
         let isSettled =
-            missing.isEmpty && present.count == next.count && members.allSatisfy(\.isVoter) && view.isConfigurationPending != true
+            missing.isEmpty && currentMembers.count == next.count && members.allSatisfy(\.isVoter) && view.isConfigurationPending != true
         let change: [Step] = isSettled ? [] : [.setMembers(leader: leader)]
         let open: [Step] =
             (preparations.isEmpty ? change : preparations) + left.compactMap { Self.cleanup($0, name, status, isStored: isStored) }
-        steps = open.isEmpty ? status.uninformedMembers(view).prefix(1).map { .wait("\($0) has yet to store who the members are") } : open
+        steps =
+            open.isEmpty
+            ? status.membersLackingConfiguration(view).prefix(1).map { .wait("\($0) has yet to store who the members are") } : open
     }
 
     /// The members to ask for next. A replica can't switch between witness and full replica, so a member that changes its role leaves the
@@ -78,7 +82,8 @@ package struct ReplicaMove: Hashable, Sendable {
     }
 
     /// The step that a node needs before it can become a member. Nil if it is ready.
-    private static func preparation(_ node: String, _ shard: String, _ status: ClusterStatus, isWitness: Bool, isStored: Bool) -> Step? {
+    private static func preparationStep(_ node: String, _ shard: String, _ status: ClusterStatus, isWitness: Bool, isStored: Bool) -> Step?
+    {
         guard let answer = status.nodes.first(where: { $0.name == node }), answer.status != nil else {
             return .wait("\(node) does not answer")
         }
@@ -105,11 +110,11 @@ package struct ReplicaMove: Hashable, Sendable {
 
     /// The move's line in the plan.
     package var description: String {
-        guard !present.isEmpty else { return "\(shard): has no leader at the moment, so its current replicas are unknown" }
-        let before = present.map { presentWitnesses.contains($0) ? "\($0) (witness)" : $0 }
+        guard !currentMembers.isEmpty else { return "\(shard): has no leader at the moment, so its current replicas are unknown" }
+        let before = currentMembers.map { currentWitnesses.contains($0) ? "\($0) (witness)" : $0 }
         let after = wanted.map { wantedWitnesses.contains($0) ? "\($0) (witness)" : $0 }
         let added = wanted.filter { after.contains($0) && !before.contains($0) }
-        let removed = present.filter { before.contains($0) && !after.contains($0) }
+        let removed = currentMembers.filter { before.contains($0) && !after.contains($0) }
         var parts = [before.joined(separator: ", ") + " → " + after.joined(separator: ", ")]
         if !added.isEmpty { parts.append("copies \(Self.text(byteCount)) to \(added.joined(separator: ", "))") }
         if !removed.isEmpty { parts.append("frees as much on \(removed.joined(separator: ", "))") }
@@ -133,7 +138,7 @@ extension ClusterStatus {
     }
 
     /// The running voters that have not stored the leader's configuration. After a restart or failover they would need former members.
-    func uninformedMembers(_ leader: StatusDocument.Shard) -> [String] {
+    func membersLackingConfiguration(_ leader: StatusDocument.Shard) -> [String] {
         (leader.members ?? []).filter { member in
             // A member that has lost its directory learns nothing until it is replaced.
             guard let own = replica(of: leader.name, on: member.node), own.incarnation == member.incarnation, own.role != "stranger"

@@ -7,7 +7,7 @@ package import DecreeStatus
 /// socket and no clock, so the simulator can run it too.
 package struct ShardChanges {
     /// Sends a `DECREE` command to a node, with a timeout.
-    package typealias Ask = (_ node: String, _ arguments: [String], _ seconds: Int) -> Result<Reply, QueryError>
+    package typealias SendCommand = (_ node: String, _ arguments: [String], _ seconds: Int) -> Result<Reply, QueryError>
 
     package struct Round {
         /// The shards that the round has worked on.
@@ -21,24 +21,24 @@ package struct ShardChanges {
     /// Why each shard was blocked in the last round. Most causes are transient, so only one that repeats is printed.
     private var blockers: [String: String] = [:]
     /// When each shard's count of copied keys was last printed.
-    private var countedAt: [String: Int] = [:]
+    private var keyCountPrintedAt: [String: Int] = [:]
     /// The `[shard, node]` pairs for which the node is known to have deleted its replica of a removed shard.
-    private var deleted: Set<[String]> = []
+    private var deletedReplicas: Set<[String]> = []
 
     private static let secondsBetweenCounts: Int = 5
     /// The most concurrent moves. Each copies a whole table, and every node has other work to do.
     private static let movesMax: Int = 4
     private static let timeoutSeconds: Int = 5
     /// The timeout for removing a replica. The node first lets its clients' commands finish.
-    private static let removingSeconds: Int = 30
+    private static let removalTimeoutSeconds: Int = 30
 
     package init(to cluster: ClusterDescription, output: @escaping (String) -> Void) {
         self.cluster = cluster
         progress = ProgressLines(output: output)
     }
 
-    /// Takes the next steps. Nil if every shard is where it should be. The status has to include the map (`withMap`).
-    package mutating func advance(_ status: ClusterStatus, at second: Int, ask: Ask) -> Round? {
+    /// Takes the next steps. Nil if every shard is where it should be. The status has to include the map (`includingMapAsShard`).
+    package mutating func advance(_ status: ClusterStatus, at second: Int, ask: SendCommand) -> Round? {
         addFirstReplicas(status, ask)
         let keyMoves = keyMoves(status)
         // A shard's replicas do not move while its keys do.
@@ -60,7 +60,7 @@ package struct ShardChanges {
     }
 
     /// Takes the next steps that move the map's replicas off these nodes. Returns false once they have moved.
-    mutating func moveMap(of running: ClusterDescription, awayFrom removed: [String], _ status: ClusterStatus, ask: Ask) -> Bool {
+    mutating func moveMap(of running: ClusterDescription, awayFrom removed: [String], _ status: ClusterStatus, ask: SendCommand) -> Bool {
         let move = ReplicaMove(mapGroup(among: running.nodes.filter { !removed.contains($0.name) }, status), of: running, status)
         guard !move.steps.isEmpty else { return false }
         perform(move, status, ask)
@@ -108,15 +108,15 @@ package struct ShardChanges {
     // MARK: Steps
 
     /// Asks the nodes to delete their replicas of removed shards. Returns the shards that a reachable node may still have.
-    mutating func deleteRemovedShards(_ status: ClusterStatus, _ ask: Ask) -> [String] {
+    mutating func deleteRemovedShards(_ status: ClusterStatus, _ ask: SendCommand) -> [String] {
         cluster.removedShards.map(\.name).filter { shard in
             var isLeft = false
-            for node in cluster.nodes.map(\.name) where status.answers(node) && !deleted.contains([shard, node]) {
+            for node in cluster.nodes.map(\.name) where status.answers(node) && !deletedReplicas.contains([shard, node]) {
                 // A node that still lists the shard has not adopted the new map yet.
                 if status.replica(of: shard, on: node) == nil,
-                    case .success = ask(node, ["REPLICA", "REMOVE", shard], Self.removingSeconds)
+                    case .success = ask(node, ["REPLICA", "REMOVE", shard], Self.removalTimeoutSeconds)
                 {
-                    deleted.insert([shard, node])
+                    deletedReplicas.insert([shard, node])
                 } else {
                     isLeft = true
                 }
@@ -127,7 +127,7 @@ package struct ShardChanges {
 
     /// Creates the missing replicas of new shards. A new shard waits for all its first members, and a node that was assigned to the shard
     /// only after learning of it has no replica yet.
-    private func addFirstReplicas(_ status: ClusterStatus, _ ask: Ask) {
+    private func addFirstReplicas(_ status: ClusterStatus, _ ask: SendCommand) {
         for shard in cluster.shards where (shard.source != nil || shard.isAdded) && status.leader(of: shard.name) == nil {
             for node in cluster.nodes(of: shard).compactMap({ cluster.node($0) })
             where status.replica(of: shard.name, on: node.name)?.hasReplica == false {
@@ -136,7 +136,7 @@ package struct ShardChanges {
         }
     }
 
-    private mutating func perform(_ move: KeyMove, _ status: ClusterStatus, at second: Int, _ ask: Ask) {
+    private mutating func perform(_ move: KeyMove, _ status: ClusterStatus, at second: Int, _ ask: SendCommand) {
         var line = "\(move.source) has no leader at the moment"
         let awaited = Set(status.nodes.flatMap { status.replica(of: move.receiver, on: $0.name)?.waitingFor ?? [] }).filter {
             !status.answers($0)
@@ -155,12 +155,12 @@ package struct ShardChanges {
         guard progress.lines.updateValue(line, forKey: move.description) != line else { return }
         // The count of copied keys changes constantly, so print it only every few seconds.
         let isCount = line.first?.isNumber ?? false
-        if isCount, second < countedAt[move.shard, default: 0] + Self.secondsBetweenCounts { return }
-        if isCount { countedAt[move.shard] = second }
+        if isCount, second < keyCountPrintedAt[move.shard, default: 0] + Self.secondsBetweenCounts { return }
+        if isCount { keyCountPrintedAt[move.shard] = second }
         progress.output("\(move.shard): \(line)")
     }
 
-    private mutating func perform(_ move: ReplicaMove, _ status: ClusterStatus, _ ask: Ask) {
+    private mutating func perform(_ move: ReplicaMove, _ status: ClusterStatus, _ ask: SendCommand) {
         var line = ""
         var blocker = String?.none
         var failure: (node: String, error: QueryError)?
@@ -173,7 +173,7 @@ package struct ShardChanges {
             case .addReplica(let node): send(["REPLICA", "ADD", move.shard], to: node, "\(node) makes an empty replica")
             case .addWitness(let node): send(["REPLICA", "WITNESS", move.shard], to: node, "\(node) makes a witness")
             case .removeReplica(let node):
-                send(["REPLICA", "REMOVE", move.shard], to: node, seconds: Self.removingSeconds, "\(node) removes its replica")
+                send(["REPLICA", "REMOVE", move.shard], to: node, seconds: Self.removalTimeoutSeconds, "\(node) removes its replica")
             case .setMembers(let leader): send(["MEMBERS", move.shard] + move.next, to: leader, progressText(of: move, status))
             case .wait(let text): blocker = text
             }

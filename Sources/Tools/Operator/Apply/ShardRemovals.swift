@@ -10,12 +10,12 @@ package struct ShardRemovals {
     private let isFromNodeFile: Bool
     private let shards: [ShardDescription]
     /// Merged shards that `running` has removed already.
-    private let earlier: [ShardDescription]
+    private let alreadyRemovedShards: [ShardDescription]
 
     package init(from running: ClusterDescription, isFromNodeFile: Bool = false, to next: ClusterDescription) {
         self.running = running
         self.isFromNodeFile = isFromNodeFile
-        earlier = running.removedShards.filter { !$0.isSplitCancelled }
+        alreadyRemovedShards = running.removedShards.filter { !$0.isSplitCancelled }
         shards = next.removedShards.filter { shard in !running.removedShards.contains { $0.id == shard.id } }
     }
 
@@ -28,7 +28,7 @@ package struct ShardRemovals {
     /// Why a merged shard can't be removed yet. Nil if all can.
     package func blocker(_ status: ClusterStatus) -> String? {
         // `running` may be the edited file of a node that has no replica of the shard.
-        for shard in earlier {
+        for shard in alreadyRemovedShards {
             guard let move = KeyMove(merging: shard, of: running, status) else { continue }
             // Without a leader, a replica is a leftover only if the map has removed it.
             guard move.leader != nil || isFromNodeFile && status.voters(of: shard.name) != nil else { continue }
@@ -56,7 +56,7 @@ package struct ShardRemovals {
     }
 
     /// Why a merged shard can't be deleted yet, or nil. The wait takes seconds, unless another shard in one of its transactions is down.
-    package func delay(_ status: ClusterStatus) -> String? {
+    package func waitReason(_ status: ClusterStatus) -> String? {
         for name in shards.filter({ !$0.isSplitCancelled }).map(\.name) {
             let moves = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []
             guard !moves.contains(where: { $0.isMerge == true && $0.isOver && $0.hasParts != true }) else { continue }
@@ -66,7 +66,7 @@ package struct ShardRemovals {
     }
 
     /// Asks the sources of cancelled splits to keep their keys. Returns the first refusal, or nil once all have agreed.
-    package func callOffSplits(_ status: ClusterStatus, ask: (String, [String], Int) -> Result<Reply, QueryError>) -> (
+    package func cancelSplits(_ status: ClusterStatus, ask: (String, [String], Int) -> Result<Reply, QueryError>) -> (
         shard: String, error: QueryError
     )? {
         // Skip a split whose source is cancelled too: a shard that never gets its keys passes none on.

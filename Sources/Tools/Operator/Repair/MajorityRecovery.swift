@@ -11,11 +11,11 @@ import Foundation
 package struct MajorityRecovery {
     private let access: NodeAccess
     private let survivor: StatusDocument
-    private let others: [String]
+    private let otherNodes: [String]
 
-    private static let listedMax: Int = 24
+    private static let listedShardsMax: Int = 24
     /// How long to wait until the node serves. After a restart it raises its shards' feature level only a moment after their elections.
-    private static let servingSeconds: Double = 60
+    private static let servingTimeoutSeconds: Double = 60
 
     /// Throws unless the node at the endpoint is the only one with data, and has every shard.
     package init(access: NodeAccess) throws(ExitFailure) {
@@ -26,10 +26,10 @@ package struct MajorityRecovery {
         printNow("using \(status.title(access))")
         let survivor: StatusDocument
         do { survivor = try ClusterStatus.status(of: address, access) } catch { throw .unavailable("\(error)") }
-        (self.access, self.survivor, others) = (access, survivor, status.nodes.map(\.name).filter { $0 != survivor.node })
+        (self.access, self.survivor, otherNodes) = (access, survivor, status.nodes.map(\.name).filter { $0 != survivor.node })
         try status.requireSingleCluster()
         let manual = "see \"A lost majority\" in docs/running.md"
-        guard !ClusterDiagnosis(status).withoutMajority.isEmpty else {
+        guard !ClusterDiagnosis(status).shardsWithoutMajority.isEmpty else {
             let leaderless = status.shardNames.first { status.leader(of: $0) == nil }
             throw .configuration(
                 "every shard has a majority, as far as decree status shows: "
@@ -62,31 +62,31 @@ package struct MajorityRecovery {
 
     /// `lost` must name all other nodes, as a confirmation. A partition looks the same from here, and would leave two clusters serving.
     package func run(lost: [String]) throws(ExitFailure) {
-        printNow(completeness)
-        guard Set(lost) == Set(others) else {
+        printNow(completenessMessage)
+        guard Set(lost) == Set(otherNodes) else {
             throw .usage(
-                "nothing has changed. Make sure that \(NameList.text(others)) never run with their directories again, "
-                    + "and add --lost \(others.joined(separator: ","))")
+                "nothing has changed. Make sure that \(NameList.text(otherNodes)) never run with their directories again, "
+                    + "and add --lost \(otherNodes.joined(separator: ","))")
         }
         do throws(QueryError) { _ = try ask("NOW") } catch {
             // The node may stop before it has sent its answer.
-            guard !error.isAnswer else { throw .configuration("\(survivor.node): \(error.reason)") }
+            guard !error.serverReplied else { throw .configuration("\(survivor.node): \(error.reason)") }
         }
         printNow("\(survivor.node) stops, and makes new replicas from its tables and logs")
         let lines = try report()
-        for line in lines where lines.count <= Self.listedMax || !line.contains("with its log up to") { printNow(line) }
-        try Deadline(Self.servingSeconds).require(pollMilliseconds: 50) {
+        for line in lines where lines.count <= Self.listedShardsMax || !line.contains("with its log up to") { printNow(line) }
+        try Deadline(Self.servingTimeoutSeconds).require(pollMilliseconds: 50) {
             isServing ? nil : "\(survivor.node) has recovered, and does not serve yet: its log says why"
         }
         printNow(
             "\(survivor.node) serves all shards, with one replica each. Its former files are in its directory, under before-recovery.*")
-        printNow("keep what is left of the directories of \(NameList.text(others)): they may have writes that \(survivor.node) lacks")
+        printNow("keep what is left of the directories of \(NameList.text(otherNodes)): they may have writes that \(survivor.node) lacks")
         printNow(
-            "to grow again, start \(NameList.text(others)) with new, empty directories, and then run decree apply with the cluster file that was applied last"
+            "to grow again, start \(NameList.text(otherNodes)) with new, empty directories, and then run decree apply with the cluster file that was applied last"
         )
     }
 
-    private var completeness: String {
+    private var completenessMessage: String {
         let unknown = survivor.shards.filter { $0.stalenessMilliseconds == nil }.map(\.name)
         guard unknown.isEmpty else {
             return
@@ -107,7 +107,9 @@ package struct MajorityRecovery {
         var text: String?
         _ = try Deadline(nil).wait(pollMilliseconds: 50) { () throws(ExitFailure) in
             do throws(QueryError) { text = try ask("REPORT").text ?? "" } catch {
-                if error.isAnswer, error.code != .busy { throw .configuration("\(survivor.node) reports no recovery: \(error.reason)") }
+                if error.serverReplied, error.code != .busy {
+                    throw .configuration("\(survivor.node) reports no recovery: \(error.reason)")
+                }
                 progress.print("waits for \(survivor.node); it goes on without this command, and its log has the result")
             }
             return text != nil

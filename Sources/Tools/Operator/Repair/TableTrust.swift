@@ -7,7 +7,7 @@ import DecreeStatus
 package enum TableTrust {
     /// Without `shard`, it applies to all shards whose tables differ.
     package static func run(access: NodeAccess, node: String, shard: String?) throws(ExitFailure) {
-        let status = try ClusterStatus.gather(from: access).withMap
+        let status = try ClusterStatus.gather(from: access).includingMapAsShard
         try status.requireSingleCluster()
         if let shard, !status.shardNames.contains(shard) {
             throw .configuration("there is no shard '\(shard)': the shards are \(status.shardNames.joined(separator: ", "))")

@@ -34,7 +34,7 @@ struct CommitState: LogState {
 
     private var shards: [String: CommitShard] = Dictionary(uniqueKeysWithValues: names.map { ($0, CommitShard()) })
     private var network: Set<Message> = []
-    private var votes: [Sender: Votes] = [:]
+    private var votes: [Sender: VoteTally] = [:]
     /// The shards that have applied a sender's commit.
     private var told: [Sender: Set<String>] = [:]
     private var recoveriesLeft: Int
@@ -43,7 +43,7 @@ struct CommitState: LogState {
         recoveriesLeft = recoveries
         for id in Self.ids {
             let sender = Sender(id: id, recovering: nil)
-            votes[sender] = Votes(on: id, of: Self.names)
+            votes[sender] = VoteTally(on: id, of: Self.names)
             let append = Append(key: CommitShard.key, value: [UInt8(id.number)])
             let part = Transaction(conditions: [], commands: [.mutation(.write(append))])
             send(.prepare(PrepareRequest(id: id, participants: Self.names, mayWait: false, transaction: part)), from: sender)
@@ -67,7 +67,7 @@ struct CommitState: LogState {
         switch event {
         case .recover(let sender):
             recoveriesLeft -= 1
-            votes[sender] = Votes(on: sender.id, of: Self.names)
+            votes[sender] = VoteTally(on: sender.id, of: Self.names)
             votes[sender]?.add(.prepared(slot: CommitShard.slot, outcomes: nil), of: sender.recovering ?? "")
             for name in Self.names where name != sender.recovering {
                 network.insert(Message(command: .ask(sender.id), shard: name, sender: sender))

@@ -5,7 +5,7 @@ import DecreeShardState
 /// also models a deposed leader, and a command that arrives late.
 struct SplitDriver: Hashable {
     enum Step: Hashable {
-        case begin, takeBack, clear, scan, read, handOver, open, remove, ended
+        case begin, resumeServing, clear, scan, read, handOver, open, remove, ended
         case prepare(isHandingOver: Bool)
         case put(key: String, value: [UInt8]?)
     }
@@ -34,7 +34,7 @@ struct SplitDriver: Hashable {
         switch next {
         case .begin: break
         case .prepare, .clear, .put, .open: isLost = true
-        case .takeBack, .scan, .read, .handOver, .remove, .ended: next = .ended
+        case .resumeServing, .scan, .read, .handOver, .remove, .ended: next = .ended
         }
     }
 
@@ -56,9 +56,9 @@ struct SplitDriver: Hashable {
             return stage == .handedOver ? .remove : .prepare(isHandingOver: stage == .handingOver)
         case .prepare(let isHandingOver):
             let outcome = try new.apply(mutation(.prepare(attempt: attempt, Self.bounds)))
-            if outcome == .integer(0) { return isHandingOver ? .takeBack : firstCopy }
+            if outcome == .integer(0) { return isHandingOver ? .resumeServing : firstCopy }
             return outcome == .integer(1) && isHandingOver ? .remove : .ended
-        case .takeBack: return try write(.takeBack(receiver: Self.receiver, attempt: attempt), to: &former, then: firstCopy)
+        case .resumeServing: return try write(.resumeServing(receiver: Self.receiver, attempt: attempt), to: &former, then: firstCopy)
         case .clear: return try write(.clear(attempt: attempt, after: 0), to: &new, then: .scan)
         case .scan:
             queue = Set(SplitState.movingKeys.filter { former.value(of: $0) != nil })
@@ -74,7 +74,7 @@ struct SplitDriver: Hashable {
         case .handOver:
             isHandedOver = true
             return try write(.handOver(receiver: Self.receiver, attempt: attempt), to: &former, then: copying)
-        case .open: return try write(.open(attempt: attempt, time: 0, slotsBefore: 0), to: &new, then: .remove)
+        case .open: return try write(.open(attempt: attempt, time: 0, sourceSlotCount: 0), to: &new, then: .remove)
         case .remove: return try write(.remove(receiver: Self.receiver, after: 0), to: &former, then: .ended)
         case .ended: return .ended
         }

@@ -96,7 +96,7 @@ struct SplitState: LogState {
         let link: KeyTransfer.Link = isMerge ? .mergeInto(SplitDriver.receiver) : .split(to: SplitDriver.receiver)
         let departure = KeyTransfer(link, keys: SplitDriver.bounds, attempt: 100, stage: .handingOver)
         former = SplitShard()
-        try former.apply(.transfer(.establish(KeyTransfers(first: isMerge ? SplitDriver.bounds : .all, departures: [departure]))))
+        try former.apply(.transfer(.restoreRanges(KeyTransfers(first: isMerge ? SplitDriver.bounds : .all, departures: [departure]))))
         mayLoseFormer = false
         isNewAsked = true
     }

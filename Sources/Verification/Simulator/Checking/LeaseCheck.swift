@@ -44,7 +44,9 @@ struct LeaseCheck {
     // MARK: Granters
 
     mutating func record(_ message: Message, at node: NodeID) {
-        if case .prepare(let message) = message, let released = message.released { releases[node, default: [:]][message.ballot] = released }
+        if case .prepare(let message) = message, let releasedBallot = message.releasedBallot {
+            releases[node, default: [:]][message.ballot] = releasedBallot
+        }
         if case .readGrant(let message) = message { readGrants[node] = max(readGrants[node] ?? .zero, message.ballot) }
         guard case .heartbeat(let message) = message else { return }
         asked[node] = min(message.lease, lease)
@@ -70,11 +72,11 @@ struct LeaseCheck {
                 grants[node] = grant
             }
             return nil
-        case .heartbeat(let message) where message.answeredProbe != nil:
+        case .heartbeat(let message) where message.echoedProbe != nil:
             readable = max(readable, message.ballot)
             return nil
         case .promise(let message): return promises(message.ballot, releasing: releases[node]?[message.ballot], node)
-        case .prepare(let message): return promises(message.ballot, releasing: message.released, node)
+        case .prepare(let message): return promises(message.ballot, releasing: message.releasedBallot, node)
         default: return nil
         }
     }
@@ -86,16 +88,16 @@ struct LeaseCheck {
         grants[node] = Grant(ballot: known.ballot, endsAt: endsAt, granter: known.granter)
     }
 
-    private mutating func promises(_ ballot: Ballot, releasing released: Ballot?, _ node: NodeID) -> String? {
+    private mutating func promises(_ ballot: Ballot, releasing releasedBallot: Ballot?, _ node: NodeID) -> String? {
         sentPromises[node] = ballot
-        if let released { releasedBallots.insert(released) }
+        if let releasedBallot { releasedBallots.insert(releasedBallot) }
         guard let message = broken[node], message.promise == ballot else { return nil }
-        guard message.lease == released else {
+        guard message.lease == releasedBallot else {
             return "leases: \(node) promises \(ballot) within the lease that it granted to \(message.lease)"
         }
         // A released lease stays released.
         broken[node] = nil
-        if grants[node]?.ballot == released { grants[node] = nil }
+        if grants[node]?.ballot == releasedBallot { grants[node] = nil }
         return nil
     }
 
@@ -115,7 +117,7 @@ struct LeaseCheck {
         guard !releasedBallots.contains(ballot), let configuration else { return nil }
         if let promise = sentPromises[ballot.node], promise > ballot { return "\(holds), whose leader has promised \(promise)" }
         // Granters allow for the slowest clock, and the holder's clock may be that much slower than the leader's.
-        let moment = now - (Settings().grantSpan(for: lease) - lease)
+        let moment = now - (Settings().grantDuration(for: lease) - lease)
         let others = granters(of: ballot, configuration, at: moment).count { $0 != node }
         return others + 2 >= configuration.majority ? nil : "\(holds), and only \(others) others grant its leader a lease"
     }

@@ -31,21 +31,23 @@ struct LoadCheck {
         let group = load.paxosQueueLengths
         let message = max(limits.messageBytesMax, entryBytesMax)
         // The replica forgets applied entries while there are too many, or too many bytes, until only entries that are not applied remain.
-        bound("applied entries in memory", group.retained, limits.retainedEntriesMax)
-        if group.unapplied + group.open == 0 { bound("bytes of applied entries in memory", group.logBytes, limits.retainedBytesMax) }
+        bound("applied entries in memory", group.retainedEntryCount, limits.retainedEntriesMax)
+        if group.unappliedSlotCount + group.open == 0 {
+            bound("bytes of applied entries in memory", group.logBytes, limits.retainedBytesMax)
+        }
         // A replica accepts nothing more while its table is this far behind. One more message may arrive, and α slots are open.
         let run = message / Self.entryBytesMin
-        bound("entries not applied", group.unapplied, 4 * limits.applyingEntriesMax + limits.alpha + run)
+        bound("entries not applied", group.unappliedSlotCount, 4 * limits.applyQueueEntriesMax + limits.alpha + run)
         // A follower learns a little later than its leader which slots are chosen.
         bound("open slots", group.open, 2 * limits.alpha + run)
-        bound("slots proposed and not chosen", group.unchosen, limits.alpha)
-        bound("runs out of order", group.earlyRuns, limits.alpha)
-        bound("bytes out of order", group.earlyBytes, limits.flightBytesMax)
+        bound("slots proposed and not chosen", group.unchosenSlotCount, limits.alpha)
+        bound("runs out of order", group.outOfOrderAcceptCount, limits.alpha)
+        bound("bytes out of order", group.outOfOrderBytes, limits.bytesInFlightMax)
         // A leader stops at the bound, and may have to recover the same amount again. A replica whose table lags accepts twice as much. One
         // leader's open slots stay in memory alongside what the next leaders send.
-        bound("bytes of the log in memory", group.logBytes, 6 * limits.leaderLogBytesMax + limits.flightBytesMax + message)
+        bound("bytes of the log in memory", group.logBytes, 6 * limits.leaderLogBytesMax + limits.bytesInFlightMax + message)
         // The last message may exceed the bound.
-        bound("bytes on the way to a peer", group.flightBytes, limits.flightBytesMax + message)
+        bound("bytes on the way to a peer", group.bytesInFlight, limits.bytesInFlightMax + message)
         return problem
     }
 
@@ -58,8 +60,9 @@ struct LoadCheck {
             ("reads of clients", load.unansweredClientReads),
             ("local reads", load.pendingLocalReads), ("handovers", load.leaderHandoverWaiters),
             ("messages to itself", load.loopbackMessages),
-            ("entries not applied", group.unapplied), ("slots not chosen", group.unchosen), ("runs out of order", group.earlyRuns),
-            ("bytes out of order", group.earlyBytes), ("bytes on the way to a peer", group.flightBytes),
+            ("entries not applied", group.unappliedSlotCount), ("slots not chosen", group.unchosenSlotCount),
+            ("runs out of order", group.outOfOrderAcceptCount),
+            ("bytes out of order", group.outOfOrderBytes), ("bytes on the way to a peer", group.bytesInFlight),
             ("pending claims", group.pendingClaims),
         ].filter { $0.1 != 0 }
         if left.isEmpty { return nil }

@@ -88,10 +88,10 @@ extension Simulation {
         for node in nodes {
             for shard in node.process?.replicas ?? [] {
                 let report = shard.server.report
-                guard isMember(node, shard: shard.ordinal), report.featureLevel != .newest || report.paxosAlphaWindow != limits.group.alpha
+                guard isMember(node, shard: shard.ordinal), report.featureLevel != .newest || report.slotWindowSize != limits.group.alpha
                 else { continue }
                 fail(
-                    "levels: every node is upgraded, and \(shard.label) stays at level \(report.featureLevel), α \(report.paxosAlphaWindow)"
+                    "levels: every node is upgraded, and \(shard.label) stays at level \(report.featureLevel), α \(report.slotWindowSize)"
                 )
             }
         }

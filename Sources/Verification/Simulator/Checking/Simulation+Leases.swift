@@ -56,7 +56,7 @@ extension Simulation {
             }
             let isChanging = hasOpenConfiguration(ordinal, at: mark.ballot.node, report, through: mark.upTo)
             return isChanging ? "horizons: the mark of slot \(mark.upTo) covers a change of members" : nil
-        case .heartbeat(let heartbeat) where heartbeat.answeredProbe != nil && heartbeat.horizon < chosen[ordinal].lastSlot:
+        case .heartbeat(let heartbeat) where heartbeat.echoedProbe != nil && heartbeat.horizon < chosen[ordinal].lastSlot:
             guard areLeasesSafe, server.report.holdsLeaderLease else { return nil }
             return "horizons: a heartbeat names slot \(heartbeat.horizon), and \(chosen[ordinal].lastSlot) is applied"
         default: return nil

@@ -43,7 +43,7 @@ extension ShardQueueLengths {
             ("local reads", pendingLocalReads), ("proposals", queuedProposals),
             ("reads", readsWaitingAtReplica), ("reads of the ledger", ledgerReadsForPeers),
             ("messages that wait for the ledger", paxosQueueLengths.pendingClaims),
-            ("chosen entries on the table", paxosQueueLengths.unapplied), ("early runs", paxosQueueLengths.earlyRuns),
+            ("chosen entries on the table", paxosQueueLengths.unappliedSlotCount), ("early runs", paxosQueueLengths.outOfOrderAcceptCount),
             ("handovers", leaderHandoverWaiters),
         ].filter { $0.1 > 0 }
         return waiting.isEmpty ? "nothing waits" : "waiting: " + waiting.map { "\($0.1) \($0.0)" }.joined(separator: ", ")

@@ -92,14 +92,14 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         if self == .thinLink {
             // Messages are scaled down with the link. One takes a second, as it does at 10 Mbit/s.
             limits.group.messageBytesMax = 8_000
-            limits.group.flightBytesMax = 64_000
+            limits.group.bytesInFlightMax = 64_000
         }
         if self == .fairness {
             // With these budgets, a read of 150 elements is long, and a script that makes one is slow.
             limits.storage.elementsReadBeforeYield = 8
             limits.runsInlineWork = false
             limits.shard.procedureInstructionsMax = 1_500
-            limits.shard.longCommandStepWorkUnitsMax = 50
+            limits.shard.workUnitsPerStepMax = 50
         }
         if hasWholeNodes || handicap != nil { return limits }
         limits.checkpointFrames = 20

@@ -34,11 +34,13 @@ final class Operator {
         try program.sleep(milliseconds: 500...1_500)
         for step in whole.plan.steps {
             if case .removal = step {
-                try insist("merged shards can't be removed") { try removals.blocker(status()) == nil && removals.delay(status()) == nil }
+                try insist("merged shards can't be removed") {
+                    try removals.blocker(status()) == nil && removals.waitReason(status()) == nil
+                }
             }
             if case .change(_, .some) = step, whole.isRestored {
                 let members = BootstrapGate(from: map, to: whole.plan.maps[whole.epoch + 1])
-                try insist("a restored shard does not begin") { try members.delay(status()) == nil }
+                try insist("a restored shard does not begin") { try members.waitReason(status()) == nil }
             }
             try writeNextMap()
             switch step {
@@ -109,7 +111,7 @@ final class Operator {
         var refusal: QueryError?
         try insist("the split can't be called off (\(refusal?.description ?? ""))") {
             let status = try status()
-            refusal = try asking { removals.callOffSplits(status, ask: $0)?.error }
+            refusal = try asking { removals.cancelSplits(status, ask: $0)?.error }
             return refusal?.description.contains("has its keys already") ?? true
         }
         guard refusal == nil else { return try apply(splits: [ordinal]) }
@@ -138,7 +140,7 @@ final class Operator {
         try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty && merge == nil ? .zero : whole.furtherSplitTime) {
             let isDone = try program.now >= end || advance(&changes, try status(), record)
             // `decree apply` does not wait for a node that is away. An operator runs it again, so that the node removes its replica.
-            return isDone && move.map { ordinal in leaving.allSatisfy { $0.process?.opensAtStart(ordinal) == false } } ?? true
+            return isDone && move.map { ordinal in leaving.allSatisfy { $0.process?.opensReplicaAtStartup(ordinal) == false } } ?? true
         }
         for thread in stalled { thread.isStalled = false }
         record.finish()
@@ -152,7 +154,9 @@ final class Operator {
     }
 
     /// Gives production code a closure that sends commands to the nodes. That code can't throw, so `Program.Ended` is rethrown afterwards.
-    private func asking<Value>(onSuccess: @escaping ([String]) -> Void = { _ in }, _ body: (ShardChanges.Ask) -> Value) throws -> Value {
+    private func asking<Value>(onSuccess: @escaping ([String]) -> Void = { _ in }, _ body: (ShardChanges.SendCommand) -> Value) throws
+        -> Value
+    {
         var ended: (any Error)?
         let value: Value = body { name, words, _ in
             guard ended == nil, let node = map.node(named: name) else { return .failure(QueryError("nothing was sent")) }
@@ -170,7 +174,7 @@ final class Operator {
     }
 
     private func status() throws -> ClusterStatus {
-        try ClusterStatus.gather(map) { node, _ in try self.status(of: simulation.node(node.id)) }.withMap
+        try ClusterStatus.gather(map) { node, _ in try self.status(of: simulation.node(node.id)) }.includingMapAsShard
     }
 
     private func leavingNodes(_ ordinal: Int) -> [SimulatedNode] {

@@ -113,7 +113,7 @@ struct SimulatedBackup: BackupSource {
         return socket.replies.isEmpty ? nil : socket.replies.removeFirst()
     }
 
-    func start(_ work: @escaping @Sendable () throws -> Void) -> BackupWork { BackupWork(work) { $0() } }
+    func start(_ work: @escaping @Sendable () throws -> Void) -> BackgroundBackupTask { BackgroundBackupTask(work) { $0() } }
 
     func pause() throws { try program.sleep(.milliseconds(100)) }
 

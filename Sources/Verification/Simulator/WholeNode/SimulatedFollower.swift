@@ -46,7 +46,7 @@ struct SimulatedFollower {
     private func follow(_ environment: StorageEnvironment, while applying: Program) throws {
         let source = SimulatedBackup(program: program, isHurried: true)
         var known = map
-        func make(_ manifest: FollowManifest?) throws -> LogFollower {
+        func make(_ manifest: GenerationManifest?) throws -> LogFollower {
             LogFollower(manifest, in: Self.directory, source, try source.status(), environment: environment) { status, _ in
                 // A real node returns its cluster file only if that has the same shards as the status.
                 guard let found = program.run.plan.maps[...program.run.epoch].last(where: { $0.shards.map(\.name) == status.shardNames })
@@ -73,7 +73,7 @@ struct SimulatedFollower {
             }
             try program.sleep(milliseconds: 20...400)
             // A follower that is killed continues from its last manifest.
-            if complete != nil, program.random.isTrue(perMille: 50) { follower = try make(follower.written) }
+            if complete != nil, program.random.isTrue(perMille: 50) { follower = try make(follower.writtenManifest) }
         }
         guard let complete, !program.run.isRestored else { return }
         // The last entries of a removed shard change no key.
@@ -93,14 +93,14 @@ struct SimulatedFollower {
         for point in instants(of: follower.manifest) {
             try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, environment)
         }
-        guard let written = follower.written else { return }
+        guard let writtenManifest = follower.writtenManifest else { return }
         try shortenLogs(environment.fileSystem)
-        guard let held = try GenerationCopy(written, in: Self.directory, environment: environment).manifest else { return }
+        guard let held = try GenerationContents(writtenManifest, in: Self.directory, environment: environment).manifest else { return }
         guard let applied = appliedBy[held.until] else {
             try program.fail("instants: a copy reaches \(held.until), and no round did")
         }
         try check(held, of: known, at: .end, chosenBefore: needed(applied), environment)
-        if held.until < written.until { simulation.count("copy of a follower restored") }
+        if held.until < writtenManifest.until { simulation.count("copy of a follower restored") }
     }
 
     /// Truncates some logs, as in a copy of the directory that was taken while they grew.
@@ -116,7 +116,7 @@ struct SimulatedFollower {
 
     /// Draws restore points. Some lie at a step of a split or a merge, or at a flush. The shards' clocks differ, so a point chosen by their
     /// stamps cuts through such an operation.
-    private func instants(of manifest: FollowManifest) -> [RestorePoint] {
+    private func instants(of manifest: GenerationManifest) -> [RestorePoint] {
         var all: [RestorePoint] = []
         var moves: [RestorePoint] = []
         var flushes: [RestorePoint] = []
@@ -148,7 +148,7 @@ struct SimulatedFollower {
     }
 
     /// Checks a restore to just before a flush: each shard must end at its own part of that flush, however close another flush is.
-    private func checkEnds(_ rewind: Rewind, of manifest: FollowManifest, at point: RestorePoint) throws {
+    private func checkEnds(_ rewind: Rewind, of manifest: GenerationManifest, at point: RestorePoint) throws {
         func entries(_ shard: String) -> [Entry?] { simulation.chosen[simulation.ordinal(of: ShardID(name: shard))].entries }
         guard case .before(let name) = point, let id = Self.preparedFlush(entries(name.shard ?? "")[Int(name.slot.rawValue) - 1]) else {
             return
@@ -163,7 +163,7 @@ struct SimulatedFollower {
 
     /// Restores to `point`, and checks the result. Returns the last slot that the point allows in each shard.
     @discardableResult private func check(
-        _ manifest: FollowManifest, of cluster: ClusterDescription, at point: RestorePoint, chosenBefore: [Slot],
+        _ manifest: GenerationManifest, of cluster: ClusterDescription, at point: RestorePoint, chosenBefore: [Slot],
         _ environment: StorageEnvironment
     ) throws -> [(key: String, value: Slot)] {
         func path(_ shard: String) -> String { "\(Self.directory)/\(shard).instant" }
@@ -182,7 +182,7 @@ struct SimulatedFollower {
         try program.sleep { check.hasLogs || program.run.isRestored }
         guard !program.run.isRestored else { return [] }
         try checkEnds(rewind, of: manifest, at: point)
-        try program.expect(rewind.isWhole, "instants: \(point) has half a transaction")
+        try program.expect(rewind.hasWholeTransactions, "instants: \(point) has half a transaction")
         if let problem = try check.problem(environment, path: path) ?? check.problem(ofKeys: rewind.keys.ranges, of: cluster) {
             try program.fail("instants: \(point): \(problem)")
         }

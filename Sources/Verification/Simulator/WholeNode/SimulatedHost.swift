@@ -64,7 +64,7 @@ final class SimulatedHost {
     }
 
     func streamsChanged(with nodes: [NodeID]) {
-        table.nodesWithStreams = nodes
+        table.connectedPeers = nodes
         front.gateway?.scripts.connectedPeersChanged(to: nodes)
         front.gateway?.pubSub?.directConnectionsChanged(to: nodes)
     }

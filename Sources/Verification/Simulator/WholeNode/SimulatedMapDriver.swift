@@ -36,7 +36,9 @@ final class SimulatedMapDriver {
     /// Schedules the next poll. A node that has the plan's last map stops polling, so that the map's group becomes idle.
     func poll(after span: TimeSpan) {
         after(span) { driver in
-            guard driver.node.epoch + 1 < driver.plan.maps.count else { return driver.shards.mapIsKnown(isDirectoryClaimed: true) }
+            guard driver.node.epoch + 1 < driver.plan.maps.count else {
+                return driver.shards.clusterMapBecameKnown(isDirectoryClaimed: true)
+            }
             guard driver.simulation.now >= driver.node.missesMapUntil else { return driver.poll(after: Self.missedPollInterval) }
             driver.carryOut(driver.poller.poll())
         }
@@ -52,7 +54,7 @@ final class SimulatedMapDriver {
         switch step {
         case .execute(let command, let isLocal):
             process.anyRouter?.clusterMapGroupExecutor?.execute(command, isLocal: isLocal) { [weak self] reply in
-                self?.after(.zero) { driver in driver.carryOut(driver.poller.received(reply, peerEpoch: 0, noteBackup: { _ in })) }
+                self?.after(.zero) { driver in driver.carryOut(driver.poller.received(reply, peerEpoch: 0, recordBackupTime: { _ in })) }
             }
         case .pause(let span, let map):
             if let map { found(map) }
@@ -76,7 +78,7 @@ final class SimulatedMapDriver {
     }
 
     private func followNext() {
-        shards.mapIsKnown(isDirectoryClaimed: true)
+        shards.clusterMapBecameKnown(isDirectoryClaimed: true)
         queue.removeFirst()
         if let map = queue.first { follow(map) }
     }

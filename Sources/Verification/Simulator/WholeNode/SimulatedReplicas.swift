@@ -37,7 +37,7 @@ final class SimulatedReplicas {
     private func afterDiskDelay(_ body: @escaping () -> Void) { after(node.random.span(node.ledgerDelay) * 4, body) }
 }
 
-extension SimulatedReplicas: HostPort {
+extension SimulatedReplicas: ShardHostPort {
     var now: Instant { simulation.now }
 
     func after(_ span: TimeSpan, _ body: @escaping () -> Void) { simulation.after(span) { [weak process] in process?.perform(body) } }
@@ -73,7 +73,7 @@ extension SimulatedReplicas: HostPort {
         }
     }
 
-    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ClosingCause, completion: @escaping () -> Void) {
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ReplicaReopenCause, completion: @escaping () -> Void) {
         switch cause {
         case .damage(let reason): node.tableFailed(reason)
         case .oversizedBatch: simulation.note("\(node.id) closes a replica whose batch does not fit on the disk")
@@ -88,7 +88,7 @@ extension SimulatedReplicas: HostPort {
         if node.createReplica({ () throws(StorageError) in try process.open(shard.ordinal) }) { completion(.opened) }
     }
 
-    func canSetAside(_ shard: ShardDescription) -> Bool { true }
+    func canQuarantine(_ shard: ShardDescription) -> Bool { true }
 
     /// Ignores `keepsFiles`, since no simulated operator looks at files that were set aside.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)

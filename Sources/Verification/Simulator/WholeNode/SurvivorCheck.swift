@@ -8,7 +8,7 @@ import DecreeStorage
 /// Restores a followed backup as if one merged shard came from a node that has been away since the snapshots.
 struct SurvivorCheck {
     let simulation: Simulation
-    let manifest: FollowManifest
+    let manifest: GenerationManifest
     let directory: String
     let cluster: ClusterDescription
     let environment: StorageEnvironment
@@ -29,17 +29,17 @@ struct SurvivorCheck {
         let check = BackupCheck(simulation, cuts, chosenBefore: simulation.chosen.map { _ in .none })
         if check.hasLogs, let problem = try check.problem(ofKeys: with.keys.ranges, of: cluster) { return problem }
         let name = old.shards.remove(at: index).name
-        guard let without = try restore(shards(of: old)), !without.absent.contains(name) else { return nil }
+        guard let without = try restore(shards(of: old)), !without.absentShards.contains(name) else { return nil }
         simulation.count("old copy of a merged shard")
         return without.cut.filter { $1 > with.cut[$0] ?? 0 }.keys.min().map { "\($0) has fewer writes than without it" }
     }
 
-    private func shards(of manifest: FollowManifest) throws -> [LoggedShard] {
+    private func shards(of manifest: GenerationManifest) throws -> [TableWithLog] {
         try BackupGeneration(manifest, in: directory).shards(environment: environment) { "\(directory)/\($0).instant" }
     }
 
     /// Restores the shards to the ends of their logs. Nil if some keys were only in the part of the log that is left out.
-    private func restore(_ shards: [LoggedShard]) throws -> Rewind? {
+    private func restore(_ shards: [TableWithLog]) throws -> Rewind? {
         do {
             return try Rewind(shards, of: cluster, to: .end, logsMayLag: true)
         } catch let error as ExitFailure where error.description.contains("no table has the keys") {

@@ -21,7 +21,7 @@ struct WallClocks {
     /// Sets all clocks to the latest one, if faults have left them so far apart that a merge has to wait for an operator.
     static func align(in simulation: Simulation) {
         let times = simulation.nodes.map { Int64($0.wallClockMicroseconds / 1000) }
-        guard let earliest = times.min(), let latest = times.max(), latest - earliest > ClockReset.toleratedMilliseconds else { return }
+        guard let earliest = times.min(), let latest = times.max(), latest - earliest > ClockReset.toleratedLeadMilliseconds else { return }
         for (node, time) in zip(simulation.nodes, times) {
             node.stampSkew += latest - time
             simulation.clockJumps(at: node.id)

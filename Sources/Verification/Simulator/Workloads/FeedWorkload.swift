@@ -6,7 +6,7 @@ final class FeedWorkload: NodeWorkload {
     private var key: String { space.key("feed") }
     /// Whether the list is replaced instead of capped. With the smallest steps of long commands, one batch of a capped list would take 500
     /// round trips.
-    private var isReplaced: Bool { variant.isMultiple(of: 2) || space.run.simulation.limits.shard.longCommandStepWorkUnitsMax < 60 }
+    private var isReplaced: Bool { variant.isMultiple(of: 2) || space.run.simulation.limits.shard.workUnitsPerStepMax < 60 }
     /// The elements in a batch. For a capped list, that is more than a split copies over a long distance while it holds writes back.
     private var batchCount: Int { (isReplaced ? 2 : 16) * space.run.simulation.limits.shard.keyMoveElementsPerReadMax }
     private var isWritten: Bool = false

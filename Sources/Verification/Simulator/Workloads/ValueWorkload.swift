@@ -76,7 +76,7 @@ final class ValueWorkload: NodeWorkload {
 
     /// Moves a bitmap's only bit around, so far that the string is stored in pages. Returns false if the bit's position is unknown.
     private func moveBit(of value: Value, _ program: Program) throws -> Bool {
-        let length = StringValue.longBytesMin
+        let length = StringValue.pagedBytesMin
         guard min(program.simulation.cluster.settings.valueBytesMax, program.simulation.limits.gateway.commandBytesMax) > 4 * length else {
             return true
         }

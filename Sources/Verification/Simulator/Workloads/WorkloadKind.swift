@@ -66,7 +66,7 @@ enum WorkloadKind: String, CaseIterable {
         let seed = run.simulation.options.seed
         var kinds: [WorkloadKind] =
             [.values, .appends] + needed + weighted.shuffled(using: &random).prefix(4)
-            + (run.simulation.limits.shard.longCommandStepWorkUnitsMax < 1000 ? [.bulk] : [])
+            + (run.simulation.limits.shard.workUnitsPerStepMax < 1000 ? [.bulk] : [])
             + (random.isTrue(perMille: 300) ? [.pipelines] : [])
             + (random.isTrue(perMille: 600) ? [.crossings] : [])
         kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)])

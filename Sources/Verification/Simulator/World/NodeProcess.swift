@@ -48,7 +48,7 @@ final class NodeProcess {
             clock: VirtualClock(now: { [unowned simulation] in epoch + simulation.now.nanoseconds / 1_000_000 }, sleep: { _ in }))
         vfs.pacing = simulation.limits.pacing
         var pageCache = SeededRandom(seed: simulation.options.seed &+ number << 48, .limits)
-        vfs.refusal = { pageCache.pick([nil, nil, nil, nil, nil, .pending(offset: $0), .pending(offset: $0), .needsWait]) }
+        vfs.refusal = { pageCache.pick([nil, nil, nil, nil, nil, .pending(offset: $0), .pending(offset: $0), .needsBlockingRead]) }
         do throws(StorageError) {
             try openShards()
             for notice in reports.take().notices { node.notices(notice) }
@@ -74,14 +74,15 @@ final class NodeProcess {
             if !simulation.options.isWholeNode {
                 try open(ordinal)
                 shards[ordinal].startServerWithoutHost()
-            } else if opensAtStart(ordinal) {
+            } else if opensReplicaAtStartup(ordinal) {
                 try open(ordinal)
             }
         }
         if let plan = simulation.plan { host = SimulatedHost(self, plan: plan) }
         let map = simulation.map(at: node.id)
         let router = Router(
-            cluster: map, shards: host?.shards.executors ?? shards.prefix(map.shards.count).map(\.server), nodeDescriber: NoDescription(),
+            cluster: map, shards: host?.shards.executors ?? shards.prefix(map.shards.count).map(\.server),
+            nodeStatusProvider: NoDescription(),
             random: { [unowned node] in node.random.next() },
             clock: RouterClock(
                 wallMilliseconds: { [unowned node] in UInt64(clamping: node.wallClockMicroseconds / 1000) },
@@ -93,13 +94,13 @@ final class NodeProcess {
     }
 
     /// Whether a whole node, with its current map and disk, opens this replica when it starts.
-    func opensAtStart(_ ordinal: Int) -> Bool {
+    func opensReplicaAtStartup(_ ordinal: Int) -> Bool {
         let map = simulation.map(at: node.id)
         guard let group = simulation.group(ordinal, in: map) else { return false }
         let files = node.disk.names(in: simulation.directory(ofShard: ordinal))
         // Checksum files alone do not count as a replica, on a real node either. Here a removed table writes them when its last reference
         // goes and it closes.
-        return ShardHost.opensAtStart(group, of: map, at: node.id, isOnDisk: files.contains { !$0.hasSuffix("-sums") })
+        return ShardHost.opensReplicaAtStartup(group, of: map, at: node.id, isOnDisk: files.contains { !$0.hasSuffix("-sums") })
     }
 
     var groupSettings: DecreePaxos.Settings {
@@ -242,7 +243,7 @@ final class NodeProcess {
     }
 }
 
-private final class NoDescription: NodeDescriber {
+private final class NoDescription: NodeStatusProvider {
     func statusJSON(completion: @escaping (String) -> Void) { completion("{}") }
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) { completion([]) }
 }

@@ -32,7 +32,7 @@ final class SimulatedLinks {
 
     /// Whether datagrams were answered recently. If they were not, a transport sends everything by stream.
     func usesDatagrams(_ link: Link) -> Bool {
-        health[link]?.passes(.datagramsOut, at: now, within: Self.limits.reachableFor) ?? true
+        health[link]?.isWorking(.datagramsOut, at: now, within: Self.limits.reachabilityTimeout) ?? true
     }
 
     /// Tells each peer, a little later, that its stream to this node has closed.
@@ -55,7 +55,7 @@ final class SimulatedLinks {
         // A proxy may reset the streams of a live leader. That matters where its heartbeats are lost as well.
         let isCut = peers.contains { simulation.network.isCut(link(node, $0), .datagrams) }
         if isCut, random.isTrue(perMille: 500) { closeStreams(to: node) }
-        let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachableFor) ?? false }.map(\.id)
+        let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachabilityTimeout) ?? false }.map(\.id)
         // Each probe carries a hello. A link with few messages would otherwise stay at the first wire version for many seconds.
         for peer in peers where nodes.contains(peer.id) { simulation.transport.sayHello(node, peer, perMille: 1000) }
         guard told[node.id]?.process != process.number || told[node.id]?.nodes ?? [] != nodes else { return }
@@ -72,13 +72,13 @@ final class SimulatedLinks {
         let back = link(peer, node)
         let network = simulation.network
         if !network.isCut(there, .datagrams) {
-            sign(.datagramsIn, back)
-            if !network.isCut(back, .datagrams) { sign(.datagramsOut, there) }
+            recordActivity(.datagramsIn, back)
+            if !network.isCut(back, .datagrams) { recordActivity(.datagramsOut, there) }
         }
         // A probe on a connection is answered on the same connection.
         if !network.isCut(there, .connections) {
-            sign(.streamIn, back)
-            if probeStream(there) { sign(.streamOut, there) }
+            recordActivity(.streamIn, back)
+            if probeStream(there) { recordActivity(.streamOut, there) }
             let processes = [node.process?.number, peer.process?.number]
             if ends.updateValue(processes, forKey: there) != processes, let gateway = node.process?.front.gateway {
                 node.process?.perform {
@@ -98,8 +98,8 @@ final class SimulatedLinks {
         return probes[link]?.provesLiveness(echo: last - min(queuedCount, last - 1)) == true
     }
 
-    private func sign(_ way: LinkHealth.Way, _ link: Link) {
-        health[link, default: LinkHealth(since: now)].sign(on: way, at: now)
+    private func recordActivity(_ way: LinkHealth.Direction, _ link: Link) {
+        health[link, default: LinkHealth(since: now)].recordActivity(on: way, at: now)
     }
 
     private func link(_ from: SimulatedNode, _ to: SimulatedNode) -> Link { .init(from: from.id, to: to.id) }

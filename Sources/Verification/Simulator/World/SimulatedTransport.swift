@@ -43,7 +43,7 @@ final class SimulatedTransport {
     }
 
     func send(_ message: NodeMessage, from sender: SimulatedNode, to receiver: NodeID) {
-        if sender.codec.knowsVersion(of: receiver) { send(.node(message), from: sender, to: receiver) }
+        if sender.codec.hasNegotiatedVersion(of: receiver) { send(.node(message), from: sender, to: receiver) }
     }
 
     private func send(_ section: Section, from sender: SimulatedNode, to receiver: NodeID, byStream: Bool = false) {
@@ -135,14 +135,14 @@ final class SimulatedTransport {
 
     /// Exchanges hello messages at random moments, as probes do, in both directions.
     func sayHello(_ one: SimulatedNode, _ other: SimulatedNode, perMille: Int) {
-        guard !one.codec.knowsVersion(of: other.id),
+        guard !one.codec.hasNegotiatedVersion(of: other.id),
             simulation.releaseRandom.isTrue(perMille: perMille), let process = one.process, let otherProcess = other.process
         else { return }
         one.codec.clusterIdentity = process.clusterIdentity
         other.codec.clusterIdentity = otherProcess.clusterIdentity
         do throws(WireError) {
-            try one.codec.heard(other.codec.hello, from: other.id)
-            try other.codec.heard(one.codec.hello, from: one.id)
+            try one.codec.recordHello(other.codec.hello, from: other.id)
+            try other.codec.recordHello(one.codec.hello, from: one.id)
         } catch {
             simulation.fail("wire: \(one.id) and \(other.id) do not take each other for members of one cluster: \(error)")
         }

@@ -105,8 +105,8 @@ package final class Simulation {
         // With a small α, a new configuration governs before the run ends.
         if options.hasAbsence || options.changesMembers || cluster.settings.replacement == .automatic { limits.group.alpha = 16 }
         if options.hasLulls {
-            limits.group.quiescentAfter = .milliseconds(20)
-            limits.group.quiescenceMax = .milliseconds(4_000)
+            limits.group.quiescenceThreshold = .milliseconds(20)
+            limits.group.quiescenceDurationMax = .milliseconds(4_000)
         }
         // If the log exceeds its size limit, a full replica and a witness may be unable to serve.
         if options.hasWitnesses { limits.storage.logBytesMax = SimulationLimits().storage.logBytesMax }

@@ -39,9 +39,9 @@ struct SimulationLimits {
         group.retainedEntriesMax = random.pick([4096, 4096, 200, 20, 0])
         group.retainedBytesMax = random.pick([4 << 20, 4 << 20, 20_000])
         group.messageBytesMax = random.pick(isWide ? [1 << 20, 1 << 20, 100_000] : [1 << 20, 1 << 20, 100_000, 20_000])
-        group.flightBytesMax = random.pick(isWide ? [8 << 20, 8 << 20, 200_000] : [8 << 20, 8 << 20, 200_000, 40_000])
+        group.bytesInFlightMax = random.pick(isWide ? [8 << 20, 8 << 20, 200_000] : [8 << 20, 8 << 20, 200_000, 40_000])
         group.alpha = random.pick([4096, 4096, 64, 16])
-        group.applyingEntriesMax = random.pick([4096, 4096, 64, 8])
+        group.applyQueueEntriesMax = random.pick([4096, 4096, 64, 8])
         group.leaderLogBytesMax = group.retainedBytesMax + random.pick([28 << 20, 60_000])
         checkpointFrames = random.pick([1000, 20, 100])
         shard.queuedProposalsMax = random.pick([8192, 8192, 8, 2])
@@ -53,7 +53,7 @@ struct SimulationLimits {
         drawLog(&random)
         if !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
         if seed.isMultiple(of: 3) {
-            pacing = FileLayer.Pacing(syncedBytes: 64 << 10, truncatedBytes: 40 << 10, rests: false)
+            pacing = FileLayer.Pacing(bytesPerSync: 64 << 10, bytesPerTruncation: 40 << 10, sleepsAfterSync: false)
         }
         // With a small instruction budget, the longer scripts or all of them run on their own thread.
         shard.procedureInstructionsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
@@ -86,7 +86,7 @@ struct SimulationLimits {
         storage.elementsReadBeforeYield = random.pick([storage.elementsReadBeforeYield, 8, 1])
         // With a small work budget per step, ordinary commands take several steps.
         var steps = SeededRandom(seed: seed &+ 2 << 48, .wholeNode)
-        shard.longCommandStepWorkUnitsMax = steps.pick([shard.longCommandStepWorkUnitsMax, 400, 60, 60, 20])
+        shard.workUnitsPerStepMax = steps.pick([shard.workUnitsPerStepMax, 400, 60, 60, 20])
         if steps.pick([false, true]) {
             gateway.requestBytesMinForOffload = 300
             gateway.replyItemsMinForOffload = 10
@@ -120,7 +120,7 @@ struct SimulationLimits {
         storage.entriesPerBatchMax = random.pick([65_536, 1, 8, 100])
         storage.bytesPerBatchMax = random.pick([32 << 20, 32 << 20, 20_000])
         storage.rowCacheBytesMax = random.pick([64 << 20, 0, 5_000])
-        group.chosenLagSlotsMax = random.pick([512, 512, 1])
+        group.chosenIndexLagSlotsMax = random.pick([512, 512, 1])
         storage.slotsPerLogSegment = random.pick([1024, 4, 16])
         storage.logReplayChunkEntriesMax = random.pick([16_384, 1, 10])
         storage.tableFreePagesBeforeVacuum = random.pick([1024, 0, 4])

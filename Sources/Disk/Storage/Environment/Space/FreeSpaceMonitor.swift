@@ -9,7 +9,7 @@ import Synchronization
 /// `DiskReserve` has the thresholds.
 struct FreeSpaceMonitor {
     /// Held while the reserve file is created, so that other replicas don't see a file whose creation is about to fail.
-    private static let reserveCreation = Mutex(())
+    private static let reserveCreationLock = Mutex(())
 
     private let nodeDirectory: String
     private let reserveFilePath: String
@@ -47,7 +47,7 @@ struct FreeSpaceMonitor {
     /// of `hasFreeSpace`, or nil if it is unchanged.
     mutating func updateHasFreeSpace(free: UInt64?) -> Bool? {
         guard let free else { return nil }
-        let left = Self.reserveCreation.withLock { _ in freeBytesAfterRecreatingReserve(free) }
+        let left = Self.reserveCreationLock.withLock { _ in freeBytesAfterRecreatingReserve(free) }
         if hasFreeSpace, left < reserve.freeBytesToAcceptWrites { return setAndReturnHasFreeSpace(false) }
         if !hasFreeSpace, left >= reserve.freeBytesToResumeWrites { return setAndReturnHasFreeSpace(true) }
         return nil

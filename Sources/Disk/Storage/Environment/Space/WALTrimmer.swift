@@ -8,25 +8,25 @@ struct WALTrimmer {
     private let walPath: String
     private let fileSystem: any StorageFileSystem
     private let reserve: DiskReserve
-    private let replicas: WriteMemoryBudget
+    private let writeMemoryBudget: WriteMemoryBudget
     /// The WAL's size before the disk became full. Only growth beyond this size counts against its share of the reserve.
-    private var ownBytes: UInt64 = 0
+    private var baselineBytes: UInt64 = 0
 
     init(ofDatabase path: String, _ environment: StorageEnvironment) {
         walPath = path + "-wal"
         fileSystem = environment.fileSystem
         reserve = environment.limits.diskReserve
-        replicas = environment.writeMemoryBudget
+        writeMemoryBudget = environment.writeMemoryBudget
     }
 
     /// Records the WAL's current size as the baseline for `trimIfGrown`. Call it only while the disk has free space.
-    mutating func recordOwnSpace() throws(StorageError) { ownBytes = try fileSystem.byteCount(of: walPath) ?? 0 }
+    mutating func recordBaselineSize() throws(StorageError) { baselineBytes = try fileSystem.byteCount(of: walPath) ?? 0 }
 
     /// Empties the WAL if it holds more than its share of the reserve. If a reader prevents that, a later call tries again.
     mutating func trimIfGrown(_ connection: borrowing Connection) throws(StorageError) {
         let byteCount = try fileSystem.byteCount(of: walPath) ?? 0
-        ownBytes = min(ownBytes, byteCount)
-        let share = reserve.walBytesKeptOnFullDisk / UInt64(2 * replicas.replicaCount)
-        if byteCount - ownBytes > share, try Database.tryTruncateWAL(connection) { ownBytes = 0 }
+        baselineBytes = min(baselineBytes, byteCount)
+        let share = reserve.walBytesKeptOnFullDisk / UInt64(2 * writeMemoryBudget.replicaCount)
+        if byteCount - baselineBytes > share, try Database.tryTruncateWAL(connection) { baselineBytes = 0 }
     }
 }

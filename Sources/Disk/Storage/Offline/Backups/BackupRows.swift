@@ -37,7 +37,7 @@ package final class BackupRows {
             try stored.pinReadSnapshot()
             // A large command is applied in several steps. Finish, in memory, any that was only partly applied when the backup was taken.
             var slot = state.appliedUpTo.rawValue
-            while stateMachine.deferred.wantsStep {
+            while stateMachine.deferred.needsStep {
                 slot += 1
                 let step = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: .max))
                 _ = try stateMachine.apply(step, slot: slot, stamp: state.lastAppliedStamp.rawValue, to: &rows)
@@ -53,7 +53,7 @@ package final class BackupRows {
     /// Passes the rows of the keys in these ranges to `body`, in the format that moves keys between shards. Expired keys are included.
     package func forEachRowInTransferFormat(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
         let time = rows.time
-        rows.forgetTime()
+        rows.clearTime()
         defer { rows.advance(to: time) }
         try forEachKey(where: { key in ranges.contains { $0.contains(key) } }) { key, rows in
             guard let state = try rows.state(of: key), let content = try rows.content(of: key, state) else { return }

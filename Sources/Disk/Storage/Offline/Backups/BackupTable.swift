@@ -151,7 +151,7 @@ package struct BackupTable: Sendable {
     private static func nextSettlementMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]])
         -> [Mutation]
     {
-        if deferred.wantsStep { return [.step(workMax: .max)] }
+        if deferred.needsStep { return [.step(workMax: .max)] }
         // Cancel the writes that wait for locks first, since a commit or abort would release the locks and let them run. The live cluster
         // may yet refuse such a write, so the backup must not apply it.
         if case let writes = deferred.waitingWrites, !writes.isEmpty { return [.cancel(writes)] }

@@ -22,14 +22,14 @@ package struct EntryWriteTimes {
     /// The replacement times for entries with stamps in the future, ascending by slot.
     private let stampCorrections: [FutureStampCorrection]
     /// Element `i` is the smallest corrected time in `stampCorrections[i...]`.
-    private let earliestCorrectedTimeFromIndex: [UInt64]
+    private let correctedTimeSuffixMinima: [UInt64]
     /// Whether the last entry's stamp was still ahead of the nodes' clocks when the backup last polled the cluster. Only then are write
     /// times capped by `latestPossibleWriteTime(of:)`. Otherwise the stamps may be right, and the clocks were just slow for a while.
     package var isLastStampAheadOfNodeClocks: Bool = false
 
     init(stampCorrections: [FutureStampCorrection]) {
         self.stampCorrections = stampCorrections
-        earliestCorrectedTimeFromIndex = stampCorrections.reversed().reduce(into: []) {
+        correctedTimeSuffixMinima = stampCorrections.reversed().reduce(into: []) {
             $0.append(min($1.correctedUnixMilliseconds, $0.last ?? .max))
         }.reversed()
     }
@@ -54,7 +54,7 @@ package struct EntryWriteTimes {
     /// more than the tolerated clock skew.
     package func latestPossibleWriteTime(of row: SlottedEntry) -> UInt64? {
         let time = stampCorrection(of: row.slot)?.correctedUnixMilliseconds ?? row.entry.stamp.rawValue
-        guard let later = earliestCorrectedTimeFromIndex.dropFirst(stampCorrectionCount(startingAtOrBefore: row.slot)).first else {
+        guard let later = correctedTimeSuffixMinima.dropFirst(stampCorrectionCount(startingAtOrBefore: row.slot)).first else {
             return nil
         }
         return time > later && time - later > Self.clockSkewMillisecondsMax ? later : nil

@@ -120,15 +120,15 @@ package struct ReplicaSalvage {
                 continue
             }
             if lacksKeys, let older { losses.warnings.append("\(older) may have earlier values of the lost keys: decree sql reads it") }
-            return addingSkippedFileAndLogGapWarnings(losses, at: try table.appliedPosition().slot, skipped)
+            return addingWarnings(losses, at: try table.appliedPosition().slot, skipped)
         }
         try table.makeEmpty(for: owner)
-        return addingSkippedFileAndLogGapWarnings(TableLosses(), at: .none, skipped)
+        return addingWarnings(TableLosses(), at: .none, skipped)
     }
 
     /// Returns `losses` with the warnings about skipped files added. It also warns if the log begins after the table's slot, since even an
     /// intact table then lacks the writes in between.
-    private func addingSkippedFileAndLogGapWarnings(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
+    private func addingWarnings(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
         var losses = losses
         losses.warnings += skipped
         if let compacted = try? StoredReplica(directory: replicaDirectory).compactedUpTo, slot < compacted {
@@ -136,11 +136,11 @@ package struct ReplicaSalvage {
             losses.mayHaveOutdatedValues = slot > .none
             losses.isLostKeyCountExact = false
         }
-        if let mark = try? LedgerMark.read(ofLedger: ReplicaDirectory.ledgerPath(replicaDirectory), FileSystem()),
-            max(slot, lastRecoverableSlot) < mark.position.lastSlot
+        if let endMarker = try? LedgerEndMarker.read(ofLedger: ReplicaDirectory.ledgerPath(replicaDirectory), FileSystem()),
+            max(slot, lastRecoverableSlot) < endMarker.position.lastSlot
         {
             losses.warnings.append(
-                "its files reach slot \(max(slot, lastRecoverableSlot)), and its log had reached slot \(mark.position.lastSlot)")
+                "its files reach slot \(max(slot, lastRecoverableSlot)), and its log had reached slot \(endMarker.position.lastSlot)")
             losses.mayHaveOutdatedValues = true
             losses.isLostKeyCountExact = false
         }

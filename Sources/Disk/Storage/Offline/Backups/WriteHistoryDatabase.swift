@@ -15,7 +15,7 @@ package final class WriteHistoryDatabase {
         let slot: Slot
         let indexInLogEntry: Int
         /// The last number in the command's name, `SHARD:SLOT.POSITION`. Nil if its name is just `SHARD:SLOT`.
-        let positionInName: Int?
+        let displayedPosition: Int?
         let stamp: Stamp
         let originNodeName: String?
         let writtenKeys: WrittenKeys
@@ -29,7 +29,7 @@ package final class WriteHistoryDatabase {
         ) {
             slot = origin.slot
             stamp = origin.stamp
-            positionInName = origin.position
+            displayedPosition = origin.position
             self.indexInLogEntry = indexInLogEntry
             self.originNodeName = originNodeName
             self.writtenKeys = writtenKeys
@@ -42,7 +42,7 @@ package final class WriteHistoryDatabase {
     private let path: String
     /// The shard being added, and for each Redis database the last rowid of `logged_keys` at its latest flush (or before the shard's first
     /// row). The next `FLUSHDB` or `FLUSHALL` is listed as deleting the keys in all later rows.
-    private var lastKeyRowIDsAtFlushCommand: (shard: String, lastRows: [Int64])?
+    private var keyRowIDsAtLastFlush: (shard: String, lastRows: [Int64])?
 
     package init(path: String) throws(StorageError) {
         self.path = path
@@ -70,8 +70,8 @@ package final class WriteHistoryDatabase {
         let commands: Statement = try connection.prepare(
             "INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7, ?8, nullif(?9, -1), nullif(?10, ''))")
         let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")
-        if lastKeyRowIDsAtFlushCommand?.shard != shard {
-            lastKeyRowIDsAtFlushCommand = (
+        if keyRowIDsAtLastFlush?.shard != shard {
+            keyRowIDsAtLastFlush = (
                 shard, Array(repeating: try Self.lastLoggedKeyRowID(connection), count: DecreeRows.Database.count)
             )
         }
@@ -80,7 +80,7 @@ package final class WriteHistoryDatabase {
             try commands.run(
                 with: id, Int64(clamping: row.stamp.rawValue), row.originNodeName ?? "", row.displayText, shard,
                 Int64(clamping: row.slot.rawValue),
-                row.redisSyntaxText, Int64(row.indexInLogEntry), Int64(row.positionInName ?? -1), row.commandName ?? "")
+                row.redisSyntaxText, Int64(row.indexInLogEntry), Int64(row.displayedPosition ?? -1), row.commandName ?? "")
             switch row.writtenKeys {
             case .wholeDatabase(let database): try addKeysDeletedByFlush(id, of: database, connection)
             case .individual(let all):
@@ -98,12 +98,11 @@ package final class WriteHistoryDatabase {
     /// each key that the log has written since the previous flush.
     private func addKeysDeletedByFlush(_ id: Int64, of database: UInt8?, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))")
-        for (number, last) in (lastKeyRowIDsAtFlushCommand?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number)
-        {
+        for (number, last) in (keyRowIDsAtLastFlush?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number) {
             try connection.execute(
                 "INSERT INTO logged_keys SELECT DISTINCT \(id), key, database FROM logged_keys WHERE rowid > \(last) AND database = \(number)"
             )
-            lastKeyRowIDsAtFlushCommand?.lastRows[number] = try Self.lastLoggedKeyRowID(connection)
+            keyRowIDsAtLastFlush?.lastRows[number] = try Self.lastLoggedKeyRowID(connection)
         }
     }
 

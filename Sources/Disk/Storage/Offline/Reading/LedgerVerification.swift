@@ -39,7 +39,7 @@ package enum LedgerVerification {
         let chosen =
             "rows of chosen slots are missing or not what was written: \(slotListText(damage.damagedChosenSlots)); a table or a peer has to stand in"
         let open =
-            "rows that may have been accepted are not what was written: \(slotListText(damage.damagedUndecidedSlots)); \(StorageError.mustNotVote(path))"
+            "rows that may have been accepted are not what was written: \(slotListText(damage.damagedUndecidedSlots)); \(StorageError.mustNotVoteAdvice(path))"
         return (damage.damagedChosenSlots.isEmpty ? [] : [VerificationFinding(.repairable, path, chosen)])
             + (damage.damagedUndecidedSlots.isEmpty ? [] : [VerificationFinding(.damaged, path, open)])
     }

@@ -3,7 +3,7 @@ import DecreeReplica
 import DecreeSQLite
 import Glibc
 
-/// Reports what startup would do with a stopped replica's ledger and table, using the same `StartJudge`. It also checks the rows that
+/// Reports what startup would do with a stopped replica's ledger and table, using the same `StartupPlanner`. It also checks the rows that
 /// startup does not read, and changes no file.
 package enum StoppedReplicaVerification {
     /// Verifies the replica in `directory`. The caller must hold the lock of the node's directory, so that the node can't start meanwhile.
@@ -11,14 +11,16 @@ package enum StoppedReplicaVerification {
         let ledgerPath = ReplicaDirectory.ledgerPath(directory)
         let scratch = makeTemporaryDirectory()
         defer { rmdir(scratch) }
-        let judge = StartJudge(
+        let planner = StartupPlanner(
             directory: directory, owner: nil, environment: .onRealFileSystem(), scratchDirectory: scratch, readsAllRows: true)
         do throws(StorageError) {
             guard FileLookup.mayExist(ledgerPath) else { throw .lostLedger(ledgerPath) }
-            let verdict = try judge.decide()
+            let verdict = try planner.decide()
             guard let contents = verdict.contents else { return [VerificationFinding(.intact, ledgerPath, "nothing has been written yet")] }
             return try verdict.pages.withConnection(ledgerPath) { (log) throws(StorageError) in
-                try ledgerFindings(verdict, log) + [tableFinding(verdict.table, TableJudge(start: judge, ledger: contents), log)]
+                try ledgerFindings(verdict, log) + [
+                    tableFinding(verdict.table, TableStartupPlanner(startupPlanner: planner, ledger: contents), log)
+                ]
             }
         } catch {
             return findings(ofRefusal: error, in: directory)
@@ -37,15 +39,15 @@ package enum StoppedReplicaVerification {
         let path = ReplicaDirectory.ledgerPath(directory)
         let refusal = VerificationFinding(.damaged, error.description.hasPrefix(path) ? path : directory, error.description, cause: error)
         guard error.isLedgerPageDamage else { return [refusal] }
-        let damage = try? LedgerSource(path: path, FileSystem()).pages().withConnection(path) { (log) throws(StorageError) in
+        let damage = try? ClosedLedgerFiles(path: path, FileSystem()).pages().withConnection(path) { (log) throws(StorageError) in
             try StoredLog(path: path).damage(in: log)
         }
         guard let damage else { return [refusal] }
-        let isAmongRows = damage.damagedUndecidedSlots.contains { error == .openRowDamaged(path, at: $0.lowerBound) }
+        let isAmongRows = damage.damagedUndecidedSlots.contains { error == .undecidedRowDamaged(path, at: $0.lowerBound) }
         return (isAmongRows ? [] : [refusal]) + LedgerVerification.logRowFindings(damage, of: path)
     }
 
-    private static func ledgerFindings(_ verdict: StartVerdict, _ log: borrowing Connection) throws(StorageError) -> [VerificationFinding] {
+    private static func ledgerFindings(_ verdict: StartupPlan, _ log: borrowing Connection) throws(StorageError) -> [VerificationFinding] {
         let (path, source) = (log.path, verdict.source)
         switch verdict.ledger {
         case .replace(_, let damage):
@@ -64,10 +66,11 @@ package enum StoppedReplicaVerification {
         return findings.isEmpty ? [VerificationFinding(.intact, path, "sound")] : findings
     }
 
-    private static func tableFinding(_ verdict: TableVerdict, _ judge: TableJudge, _ log: borrowing Connection) throws(StorageError)
+    private static func tableFinding(_ verdict: TableStartupPlan, _ planner: TableStartupPlanner, _ log: borrowing Connection)
+        throws(StorageError)
         -> VerificationFinding
     {
-        let (acceptor, directory) = (judge.ledger.header.acceptor, judge.start.directory)
+        let (acceptor, directory) = (planner.ledger.header.acceptor, planner.startupPlanner.directory)
         let path = ReplicaDirectory.tablePath(directory, generation: acceptor.tableGeneration)
         if let empty = TableVerification.nonMemberFinding(acceptor.bootstrapStage, chosenUpTo: acceptor.chosenUpTo, in: directory) {
             return empty
@@ -78,7 +81,7 @@ package enum StoppedReplicaVerification {
         func repairable(_ problem: String, _ remark: String = "") -> VerificationFinding {
             VerificationFinding(.repairable, path, "\(problem); the node makes the table again once it meets that\(remark)")
         }
-        func isContinued(_ slot: Slot) throws(StorageError) -> Bool { try judge.ledger.firstGap(after: slot, log) == nil }
+        func isContinued(_ slot: Slot) throws(StorageError) -> Bool { try planner.ledger.firstGap(after: slot, log) == nil }
         switch verdict {
         case .create: return VerificationFinding(.intact, path, "nothing has been applied yet")
         case .open(let table):
@@ -92,9 +95,9 @@ package enum StoppedReplicaVerification {
         case .rebuild(.ownSnapshot(let offer), let reason):
             return try isContinued(offer.slot) ? repairable(reason, ", or if you move its files away") : needsPeer(reason)
         case .rebuild(.log, let reason): return repairable(reason, ", or if you move its files away")
-        case .rebuild(.ownRows, let reason): return repairable(reason)
+        case .rebuild(.salvagedRows, let reason): return repairable(reason)
         case .rebuild(.peer(let mayBeRepaired), let reason):
-            guard mayBeRepaired, case .ownRows(_, let proven)? = try judge.tryRepair(log), try isContinued(proven.appliedUpTo) else {
+            guard mayBeRepaired, case .salvagedRows(_, let proven)? = try planner.tryRepair(log), try isContinued(proven.appliedUpTo) else {
                 return needsPeer(reason)
             }
             return repairable(reason)

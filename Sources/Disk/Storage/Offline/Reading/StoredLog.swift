@@ -94,7 +94,7 @@ package struct StoredLog: Sendable {
     func salvageEntries(after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         var page: [SlottedEntry] = []
         do throws(StorageError) {
-            try LedgerSource(path: path, FileSystem()).newestPages().withConnection(path) { (connection) throws(StorageError) in
+            try ClosedLedgerFiles(path: path, FileSystem()).newestPages().withConnection(path) { (connection) throws(StorageError) in
                 let query = "SELECT \(LogRow.columns) FROM log_rows WHERE slot > \(first) ORDER BY slot"
                 let rows = try connection.prepare(query)
                 var expected = first.next

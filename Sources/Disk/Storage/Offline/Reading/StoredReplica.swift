@@ -23,15 +23,15 @@ package struct StoredReplica: Sendable {
     /// Like `init(directory:)`, for a stopped node. It also throws if the files show that the ledger has lost something that it had synced.
     package init(stopped directory: String) throws(StorageError) {
         try self.init(directory: directory)
-        let source = try LedgerSource(path: ledgerPath, FileSystem())
+        let source = try ClosedLedgerFiles(path: ledgerPath, FileSystem())
         guard let contents = try source.checkedContents() else { throw .lostLedger(ledgerPath) }
         guard !source.usesWALLink else {
             let advice = StorageError.rescueAdvice(forReplica: directory)
             throw .damaged(ledgerPath, "its -wal is missing or cut short; start the node, which puts it back. Otherwise \(advice)")
         }
-        let judge = StartJudge(
+        let planner = StartupPlanner(
             directory: directory, owner: nil, environment: .onRealFileSystem(), scratchDirectory: directory, readsAllRows: false)
-        _ = try TableJudge(start: judge, ledger: contents).examineUnlessAheadOfLog()
+        _ = try TableStartupPlanner(startupPlanner: planner, ledger: contents).makeTableExaminer()
     }
 
     private init?(_ connection: borrowing Connection, in directory: String) throws(StorageError) {

@@ -46,14 +46,14 @@ struct AuxiliaryStateTables: Sendable {
 
     private var watchedAbsentKeys: AbsentKeys
     private var deferredCommandChecksums: [UInt64: UInt64]
-    private var crossShardTransactions: TransactionParts.Written
+    private var crossShardTransactions: TransactionParts.PersistedState
     private var functionLibraries: FunctionLibraries
     private var keyTransfers: KeyTransfers
 
     init(_ machine: StateMachine) {
         watchedAbsentKeys = machine.absentKeys
         deferredCommandChecksums = machine.deferred.checksums
-        crossShardTransactions = TransactionParts.Written(machine.deferred.parts)
+        crossShardTransactions = TransactionParts.PersistedState(machine.deferred.parts)
         functionLibraries = machine.libraries
         keyTransfers = machine.transfers
     }

@@ -18,7 +18,7 @@ enum KeyTransferTable: AuxiliaryStateTable {
             // A range without an upper bound leaves `end_key` unbound, which stores NULL.
             try transfer.keys.upper?.bind(to: insert, at: 8)
             try insert.run(
-                with: transfer.link.number, transfer.keys.lower, Int64(transfer.stage.rawValue), transfer.attempt, transfer.slotsBefore,
+                with: transfer.link.number, transfer.keys.lower, Int64(transfer.stage.rawValue), transfer.attempt, transfer.sourceSlotCount,
                 RowChecksum.of(transfer), transfer.copy.bytes)
         }
     }
@@ -35,7 +35,8 @@ enum KeyTransferTable: AuxiliaryStateTable {
                 let copy = row.isNull(7) ? KeyTransfer.Copy() : try? KeyTransfer.Copy(bytes: row.bytes(7))
             else { return nil }
             let keys = KeyBounds(lower: row.bytes(1), upper: row.isNull(2) ? nil : row.bytes(2))
-            let transfer = KeyTransfer(link, keys: keys, attempt: row.unsigned(4), stage: stage, slotsBefore: row.unsigned(5), copy: copy)
+            let transfer = KeyTransfer(
+                link, keys: keys, attempt: row.unsigned(4), stage: stage, sourceSlotCount: row.unsigned(5), copy: copy)
             return RowChecksum.of(transfer) == row.unsigned(6) ? transfer : nil
         }
     }

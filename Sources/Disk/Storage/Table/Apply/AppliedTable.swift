@@ -128,14 +128,14 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Returns a scan of the key index to fill `RowIDHints`, if enough look-ups have lacked a row id hint. The caller has to run it.
-    func claimHintScan() -> HintScan? {
+    func claimHintScan() -> RowIDHintScan? {
         guard rows.rowCache.rowIDHints.claimScan(keyCount: rows.count) else { return nil }
-        return HintScan(
+        return RowIDHintScan(
             path: path, vfs: rows.fileReader.vfs, checksums: rows.fileReader.checksums, layoutNumber: rows.rowCache.rowIDHints.layoutNumber)
     }
 
     /// Stores the row id hints that `scan` has found. Returns false if the table's file or the hints' layout has changed since it began.
-    func tryRemembering(_ hints: [HintScan.Hint], from scan: HintScan) -> Bool {
+    func tryStoreRowIDHints(_ hints: [RowIDHintScan.Hint], from scan: RowIDHintScan) -> Bool {
         guard scan.path == path, scan.layoutNumber == rows.rowCache.rowIDHints.layoutNumber else { return false }
         rows.rowCache.rowIDHints.remember(hints)
         return true
@@ -209,9 +209,9 @@ struct AppliedTable: ~Copyable {
 
     /// Returns whether the leader should propose the next step of a long command. It should if such a command needs a step, and there is
     /// memory for the step's changes. Returns nil if the answer is the same as at the last call.
-    mutating func takeNeedsCommandStepIfChanged() -> Bool? {
+    mutating func takeNeedsStepIfChanged() -> Bool? {
         let wants =
-            nonRowState.machine.deferred.wantsStep
+            nonRowState.machine.deferred.needsStep
             && (!isBatchInFlight
                 || nonRowState.batchSchedule.hasMemoryForLongCommandStep(valueBytes: rows.memory.changesSinceLastBatch.memoryBytes))
         return exchange(&hasAskedForLongCommandStep, with: wants) == wants ? nil : wants
@@ -262,7 +262,7 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Returns and clears the flag that the last inline read gave up because a page was still being read from the disk.
-    mutating func takeInlineReadMissedPage() -> Bool { exchange(&rows.didInlineReadMissPage, with: false) }
+    mutating func takeDidInlineReadMissPage() -> Bool { exchange(&rows.didInlineReadMissPage, with: false) }
 
     /// Whether a SQLite read transaction is open. Reads on the event loop leave it open for the next ones, which saves each of them two
     /// system calls.
@@ -344,7 +344,7 @@ struct AppliedTable: ~Copyable {
         for slotted in entries {
             slotted.entry.forFirstKeyOfEachCommand { if rows.startDiskReads(Key($0), missing: &missing) { mayWriteCollections = true } }
         }
-        if mayWriteCollections { elementPrefetch.consider(entries) }
+        if mayWriteCollections { elementPrefetch.enqueueIfDue(entries) }
         // A command's keys after the first are found only by decoding it again. That is worth it only if the table has to wait for the disk
         // anyway.
         guard !missing.isEmpty else { return [] }
@@ -411,8 +411,8 @@ struct AppliedTable: ~Copyable {
         }
         rows.fileReader.beginSharedTransaction()
         // During a replay, don't read the neighbours of a missing page along with it, or startup would take longer for a larger file.
-        rows.fileReader.nonblockingReads.readsAround = eventRecorder.areClientsWaiting
-        defer { rows.fileReader.nonblockingReads.readsAround = true }
+        rows.fileReader.nonblockingReads.prefetchesNeighbours = eventRecorder.areClientsWaiting
+        defer { rows.fileReader.nonblockingReads.prefetchesNeighbours = true }
         rows.loadRowsAhead(Self.keysToLoadAhead(of: entries))
     }
 
@@ -515,13 +515,13 @@ struct AppliedTable: ~Copyable {
     /// The answer to a query whose keys are locked, or nil if they are not.
     func failureIfLocked(_ query: Query, at time: ReadTime) -> Outcome? {
         guard nonRowState.machine.deferred.lock(query, for: time.deferredCommandsToAwait) else { return nil }
-        return .failed(nonRowState.machine.deferred.stall(query) ? .undecided : .locked)
+        return .failed(nonRowState.machine.deferred.hasStalledLock(query) ? .undecided : .locked)
     }
 
     /// Answers one query, with `takesLong` if it is too long for this thread. Returns nil if the query has to wait for the disk.
     private mutating func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
         if let failure = failureIfLocked(query, at: time) { return failure }
-        if query.isOfClient { rows.costMeter.costUnitsMax = rows.costMeter.costUnits + Self.timeSlicesPerReadMax * readCostPerTimeSlice }
+        if query.isFromClient { rows.costMeter.costUnitsMax = rows.costMeter.costUnits + Self.timeSlicesPerReadMax * readCostPerTimeSlice }
         defer { rows.costMeter.costUnitsMax = .max }
         do {
             if query.isLong { throw TooMuchWork() }

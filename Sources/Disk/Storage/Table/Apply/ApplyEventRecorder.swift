@@ -20,7 +20,7 @@ final class ApplyEventRecorder {
     private var lastNotifiedKeyBySlot: [UInt64: Key] = [:]
 
     private var operatorNotices: [String] = []
-    private var flushNotices = FlushNotices()
+    private var flushNoticeLimiter = FlushNoticeLimiter()
     private var changedTransactionRecords: [TransactionID: OpenTransaction?] = [:]
     /// Set when the next report to the replica has to list all open cross-shard transactions, and not only the changes. That is needed
     /// after the table was opened or replaced.
@@ -62,7 +62,7 @@ final class ApplyEventRecorder {
     /// It also has to for a read from a node that has no table of this shard: the leader answers such a read, and this replica may be the
     /// leader. Such a read is recognized by its smaller `answerBytesMax`.
     private func mustAnswerOnThisReplica(_ read: SessionCommand) -> Bool {
-        read.session.node == localNode.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax + Outcome.excessBytes
+        read.session.node == localNode.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax + Outcome.overshootBytesMax
     }
 
     func takeTransactionRecordChanges(all: @autoclosure () -> [OpenTransaction]) -> TransactionRecordChanges? {
@@ -75,7 +75,7 @@ final class ApplyEventRecorder {
     /// Queues a message for the operator with the slot of a `FLUSHALL` or `FLUSHDB`, which is needed to restore the keys.
     func queueNoticeOfFlushCommand(in shard: String, at slot: Slot, _ stamp: Stamp, _ outcome: Outcome) {
         if case .failed(let failure) = outcome, failure != .deferred { return }
-        guard areClientsWaiting, let line = flushNotices.record(in: shard, at: slot, unixMilliseconds: stamp.rawValue) else { return }
+        guard areClientsWaiting, let line = flushNoticeLimiter.record(in: shard, at: slot, unixMilliseconds: stamp.rawValue) else { return }
         operatorNotices.append(line)
     }
 

@@ -37,7 +37,7 @@ struct BatchSchedule {
     private var dirtyReplicaCountOnNode = 1
     /// How many changes (commands, or changed keys and elements) fit into the free disk space even if all replicas of the node write a
     /// batch at the same time.
-    private var guaranteedDiskQuotaInChanges = Self.diskQuotaFloorInChanges
+    private var guaranteedChangesPerBatch = Self.changesPerBatchFloor
     /// How many changes fit into the spare disk space, which is the free space beyond a safety margin. It is divided among the node's
     /// replicas that have unwritten commands.
     private var spareDiskSpaceInChanges = 0
@@ -62,7 +62,7 @@ struct BatchSchedule {
     /// The disk space that one changed row needs at worst. To delete a row, SQLite may rebalance three pages of rows, and it changes one
     /// page each in the index of keys and in the index of expiry times.
     private static let diskBytesPerRowChangeMax = UInt64(5 * DatabaseKind.pageBytes)
-    private static let diskQuotaFloorInChanges = 32
+    private static let changesPerBatchFloor = 32
     /// Under load, each node shortens one batch by a different amount, so that replicas don't all write at the same time (`MaintenanceStagger`). That
     /// batch costs about as many page writes as a full one, so it comes only after the load has lasted for this many batches.
     private static let batchesBeforeStaggering = 4
@@ -101,25 +101,25 @@ struct BatchSchedule {
     /// the node, since they may write at the same time.
     mutating func limitBatchToDiskSpace(freeBytes: UInt64?) {
         let free = freeBytes ?? .max
-        guaranteedDiskQuotaInChanges = Self.guaranteedDiskQuota(freeBytes: free, limits, nodeMemoryBudget)
+        guaranteedChangesPerBatch = Self.guaranteedDiskQuota(freeBytes: free, limits, nodeMemoryBudget)
         spareDiskSpaceInChanges = Int((free - min(free, limits.diskReserve.lowSpaceThresholdBytes)) / 2 / Self.diskBytesPerRowChangeMax)
     }
 
     /// Returns how many changes a batch may have if all replicas of the node write one at the same time.
     static func guaranteedDiskQuota(freeBytes free: UInt64, _ limits: StorageLimits, _ nodeMemoryBudget: WriteMemoryBudget) -> Int {
         let usable = max(free / 2, limits.diskReserve.batchBudgetBytesOnFullDisk) / UInt64(nodeMemoryBudget.replicaCount)
-        return max(Int(usable / Self.diskBytesPerRowChangeMax), Self.diskQuotaFloorInChanges)
+        return max(Int(usable / Self.diskBytesPerRowChangeMax), Self.changesPerBatchFloor)
     }
 
-    private var diskQuotaInChanges: Int { max(guaranteedDiskQuotaInChanges, spareDiskSpaceInChanges / dirtyReplicaCountOnNode) }
+    private var changesPerBatchMax: Int { max(guaranteedChangesPerBatch, spareDiskSpaceInChanges / dirtyReplicaCountOnNode) }
 
     /// How many pages a batch may change to delete the elements of removed collections, in addition to the pages of its own changes.
-    var elementDeletionPageBudget: Int { 2 * diskQuotaInChanges }
+    var elementDeletionPageBudget: Int { 2 * changesPerBatchMax }
 
     /// Whether the next batch has reached a limit of memory or of disk space, so that it has to go to the writer before another entry is
     /// applied.
     func isBatchFull(keyCount: UInt64, changedCount: Int, valueBytes: Int, pagedBytes: Int) -> Bool {
-        if max(unbatchedCommandCount, changedCount) >= diskQuotaInChanges { return true }
+        if max(unbatchedCommandCount, changedCount) >= changesPerBatchMax { return true }
         // Long strings (`PagedString`) don't count against the table's share of memory. A single one can exceed that share, and each small
         // change to it would then fill a batch.
         if max(unbatchedEntryBytes, valueBytes - pagedBytes) >= unwrittenBytesMax { return true }

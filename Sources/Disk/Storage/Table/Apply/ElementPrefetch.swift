@@ -13,29 +13,29 @@ struct ElementPrefetch {
     /// At most one write is dry-run per this many commands while no page is missing. Waiting for the disk for fewer is only a short pause.
     private static let commandsPerSample: Int = 8
     /// After a page was missing from memory, all writes of this many further batches of entries are dry-run, and not just a sample.
-    private static let batchesAfterMiss: Int = 64
+    private static let unsampledBatchesAfterMiss: Int = 64
     /// The work limit of a dry run, enough to look up a few elements. A longer write is applied in steps, which let other work run.
-    private static let rehearsalWorkMax: Int = 2000
+    private static let dryRunWorkMax: Int = 2000
     private static let writesPerTransactionMax: Int = 128
 
     private var entries: [SlottedEntry] = []
     private var commandsSinceSample: Int = 0
-    private var batchesToRehearseWhole: Int = 0
+    private var unsampledBatchesLeft: Int = 0
 
     var hasEntries: Bool { !entries.isEmpty }
 
     /// Keeps these entries for the next `requestElements`, if pages were missing recently or another sample is due.
-    mutating func consider(_ batch: [SlottedEntry]) {
+    mutating func enqueueIfDue(_ batch: [SlottedEntry]) {
         commandsSinceSample += batch.commandCount
-        guard batchesToRehearseWhole > 0 || commandsSinceSample >= Self.commandsPerSample else { return }
+        guard unsampledBatchesLeft > 0 || commandsSinceSample >= Self.commandsPerSample else { return }
         commandsSinceSample = 0
         entries = batch
     }
 
-    /// Starts disk reads for the elements that the entries kept by `consider` need. Returns the reads that are still in flight.
+    /// Starts disk reads for the elements that the entries kept by `enqueueIfDue` need. Returns the reads that are still in flight.
     mutating func requestElements(from rows: OverlaidRows, _ machine: StateMachine) -> [TableBacklog.DiskLoad] {
         var loads: [TableBacklog.DiskLoad] = []
-        batchesToRehearseWhole = max(0, batchesToRehearseWhole - 1)
+        unsampledBatchesLeft = max(0, unsampledBatchesLeft - 1)
         rows.fileReader.beginSharedTransaction()
         for slotted in exchange(&entries, with: []) {
             var hasLargeCollection = false
@@ -46,10 +46,10 @@ struct ElementPrefetch {
             guard hasLargeCollection, (try? rows.fileReader.open()) != nil else { continue }
             for write in Self.writes(in: slotted.entry) where write.code.isCollection {
                 if Self.pendingOffset(of: write, in: rows, machine) != nil {
-                    batchesToRehearseWhole = Self.batchesAfterMiss
+                    unsampledBatchesLeft = Self.unsampledBatchesAfterMiss
                     loads.append(.elements(of: write))
                 }
-                guard batchesToRehearseWhole > 0 else { return [] }
+                guard unsampledBatchesLeft > 0 else { return [] }
             }
         }
         return loads
@@ -58,12 +58,12 @@ struct ElementPrefetch {
     /// Dry-runs the write without waiting for the disk. Returns the file offset of the first page that is not in memory, or nil.
     static func pendingOffset(of write: AnyWrite, in rows: OverlaidRows, _ machine: StateMachine) -> Int64? {
         rows.fileReader.enterNonblockingMode(pagesMax: DiskPollBackoff.nonblockingPagesPerReadMax)
-        machine.rehearse(write, over: rows, workMax: rehearsalWorkMax)
+        machine.dryRun(write, over: rows, workMax: dryRunWorkMax)
         return if case .pending(let offset)? = rows.fileReader.leaveNonblockingMode() { offset } else { nil }
     }
 
     private static func writes(in entry: Entry) -> [AnyWrite] {
-        guard case .command(let bytes) = entry.content, bytes.count < Settings.longEntryBytes else { return [] }
+        guard case .command(let bytes) = entry.content, bytes.count < Settings.largeEntryBytesMin else { return [] }
         return switch (try? SessionCommand(bytes: bytes))?.mutation {
         case .write(let write)?: [write]
         case .shared(let shared)?: shared.writes

@@ -58,7 +58,7 @@ struct ExpiryQueue: Sendable {
     /// Adds to `expiryWorkDebt` for a write that has set a TTL at `time`, but only if expired keys already wait for removal. `work` is the
     /// cost of removing that key or field later.
     mutating func addExpiryWorkDebt(_ work: Int, at time: UInt64) {
-        if let first = rows.min, first.position.expiresAt <= time { expiryWorkDebt += KeyRemovalCost.removalsOwedPerTTLWrite * work }
+        if let first = rows.min, first.position.expiresAt <= time { expiryWorkDebt += KeyRemovalCost.removalsPerTTLWrite * work }
     }
 
     mutating func popFirst() -> ExpiringRow? { rows.popMin() }

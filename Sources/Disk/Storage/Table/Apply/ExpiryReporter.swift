@@ -11,7 +11,7 @@ struct ExpiryReporter {
 
     /// When the next key expires, according to the last report. It uses the same clock as the expiry times in the rows.
     private var reportedNextExpiryTime: UInt64?
-    private var hasReportedExpiryBehindWrites: Bool = false
+    private var hasReportedExpiryLag: Bool = false
     private var reportedClockOffset: ClockOffset = .zero
     /// The state of key transfers when a search first skipped expired keys because this shard did not serve them. If the served ranges
     /// change, the search has to start over to find those keys again.
@@ -75,7 +75,7 @@ struct ExpiryReporter {
                 ? restartExpiredKeySearch(&rows, machine) : makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
         }
         guard let next = rows.nextExpiryTime,
-            next < reportedNextExpiryTime ?? .max || rows.isExpiryBehindWrites && !hasReportedExpiryBehindWrites
+            next < reportedNextExpiryTime ?? .max || rows.isExpiryLagging && !hasReportedExpiryLag
         else { return nil }
         return makeReport(next: next, expired: nil, rows, machine)
     }
@@ -99,11 +99,11 @@ struct ExpiryReporter {
 
     private mutating func makeReport(next: UInt64?, expired: [Key]?, _ rows: OverlaidRows, _ machine: StateMachine) -> KeyExpiryReport {
         reportedNextExpiryTime = next
-        hasReportedExpiryBehindWrites = rows.isExpiryBehindWrites
+        hasReportedExpiryLag = rows.isExpiryLagging
         let offset = machine.clockOffset
         var report = KeyExpiryReport(
             newestAppliedEntryTime: offset.groupTime(of: rows.time), nextKeyExpiryTime: next.map(offset.groupTime), expiredKeys: expired)
-        report.removalsLagBehindTTLWrites = hasReportedExpiryBehindWrites
+        report.removalsLagBehindTTLWrites = hasReportedExpiryLag
         report.totalClockSetback = offset
         return report
     }

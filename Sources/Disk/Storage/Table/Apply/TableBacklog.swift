@@ -61,7 +61,7 @@ struct TableBacklog {
         guard threadYield != nil, max(lastQueuedSlot, applied) >= point.requiredAppliedSlot,
             point.readTime.groupClockMilliseconds >= latestQueuedCommandTime
         else { return false }
-        guard query.isOfClient, case .keys(let keys) = KeyScope(readBy: query) else { return false }
+        guard query.isFromClient, case .keys(let keys) = KeyScope(readBy: query) else { return false }
         return keysWrittenByQueuedEntries.lastWriteSlot(of: keys) <= applied
     }
 

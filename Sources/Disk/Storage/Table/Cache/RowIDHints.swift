@@ -2,22 +2,22 @@
 /// takes 4 to 6 bytes, whereas that index takes 25 or more for a key. A hint may be lost, stale or another key's: that is harmless, since the
 /// reader compares the key.
 ///
-/// Hints come from rows that leave the cache, and from a `HintScan`. A hint has only a few bits of its hash, so another `HintLayout` begins
+/// Hints come from rows that leave the cache, and from a `RowIDHintScan`. A hint has only a few bits of its hash, so another `RowIDHintLayout` begins
 /// empty.
 package struct RowIDHints {
     /// The length of a linear probe: a hint is stored in one of this many slots, starting at the one that its hash selects.
-    private static let slotsSearched: Int = 32
+    private static let slotsPerProbe: Int = 32
     /// The estimated keys per page of the key index. A scan is due once look-ups have read as many index pages as the scan would.
     private static let keysPerIndexPage: UInt64 = 128
     private static let lookUpsBeforeScanMin: UInt64 = 1024
-    private static let hintsPrefetched: Int = 8
+    private static let prefetchDistance: Int = 8
 
-    private var layout: HintLayout = .none
+    private var layout: RowIDHintLayout = .none
     /// The slots, which are allocated at the first hint. A slot has the id in its low bits and the fingerprint above them, or is 0.
     private var storage: [UInt8] = []
     /// How many look-ups had no valid hint, and had to search the key index. Nil once a scan has begun.
     private var lookUpsWithoutHint: UInt64? = 0
-    /// Incremented whenever the layout changes, so that a `HintScan` for an earlier layout is abandoned.
+    /// Incremented whenever the layout changes, so that a `RowIDHintScan` for an earlier layout is abandoned.
     package private(set) var layoutNumber: Int = 0
 
     package init() {}
@@ -25,7 +25,7 @@ package struct RowIDHints {
     package var byteCount: Int { storage.count }
 
     /// Switches to a new layout, and drops all hints, if the current one no longer suits the table's size or the memory limit.
-    package mutating func adapt(to demand: HintLayout.Demand) {
+    package mutating func adapt(to demand: RowIDHintLayout.Requirements) {
         guard let next = layout.replacement(for: demand) else { return }
         (layout, storage, lookUpsWithoutHint) = (next, [], 0)
         layoutNumber += 1
@@ -35,15 +35,15 @@ package struct RowIDHints {
 
     package mutating func remember(_ id: UInt64, of hash: UInt32) {
         guard layout.slotCount > 0, id <= layout.idMask else { return }
-        if storage.isEmpty { storage = Array(repeating: 0, count: (layout.slotCount + Self.slotsSearched) * layout.slotBytes + 8) }
+        if storage.isEmpty { storage = Array(repeating: 0, count: (layout.slotCount + Self.slotsPerProbe) * layout.slotBytes + 8) }
         let (matching, free) = search(for: hash)
-        let slot = matching ?? free ?? layout.firstSlot(of: hash) + Int(id % UInt64(Self.slotsSearched))
+        let slot = matching ?? free ?? layout.homeSlot(of: hash) + Int(id % UInt64(Self.slotsPerProbe))
         self[slot] = layout.fingerprint(of: hash) << layout.idBits | id
     }
 
-    mutating func remember(_ hints: [HintScan.Hint]) {
+    mutating func remember(_ hints: [RowIDHintScan.Hint]) {
         for (index, hint) in hints.enumerated() {
-            if index + Self.hintsPrefetched < hints.count { prefetchSlots(of: hints[index + Self.hintsPrefetched].keyHash) }
+            if index + Self.prefetchDistance < hints.count { prefetchSlots(of: hints[index + Self.prefetchDistance].keyHash) }
             remember(hint.rowID, of: hint.keyHash)
         }
     }
@@ -55,7 +55,7 @@ package struct RowIDHints {
 
     package mutating func countLookUpWithoutHint() { lookUpsWithoutHint? += 1 }
 
-    /// Returns whether the caller has to start a `HintScan` now. That is true at most once per layout, if it can hold all keys.
+    /// Returns whether the caller has to start a `RowIDHintScan` now. That is true at most once per layout, if it can hold all keys.
     package mutating func claimScan(keyCount: UInt64) -> Bool {
         guard layout.holdsAllKeys, let lookUps = lookUpsWithoutHint,
             lookUps >= max(keyCount / Self.keysPerIndexPage, Self.lookUpsBeforeScanMin)
@@ -67,11 +67,11 @@ package struct RowIDHints {
     /// Probes the slots for `hash`. Returns the first one with a matching fingerprint, or else the first free one, if any.
     private func search(for hash: UInt32) -> (matching: Int?, free: Int?) {
         guard !storage.isEmpty else { return (nil, nil) }
-        let (first, slotBytes, slotMask) = (layout.firstSlot(of: hash), layout.slotBytes, layout.slotMask)
+        let (first, slotBytes, slotMask) = (layout.homeSlot(of: hash), layout.slotBytes, layout.slotMask)
         let (wanted, fingerprintMask) = (layout.fingerprint(of: hash) << layout.idBits, slotMask & ~layout.idMask)
         return storage.withUnsafeBytes { bytes in
             var free: Int = .max
-            for slot in first..<first + Self.slotsSearched {
+            for slot in first..<first + Self.slotsPerProbe {
                 let hint = Self.word(at: slot &* slotBytes, in: bytes) & slotMask
                 if hint & fingerprintMask == wanted, hint != 0 { return (slot, nil) }
                 free = min(free, hint == 0 ? slot : .max)
@@ -81,8 +81,8 @@ package struct RowIDHints {
     }
 
     private func prefetchSlots(of hash: UInt32) {
-        let offset = layout.firstSlot(of: hash) * layout.slotBytes
-        storage.withUnsafeBytes { CPUPrefetch.bytes(at: $0.baseAddress.map { $0 + offset }, count: Self.slotsSearched * layout.slotBytes) }
+        let offset = layout.homeSlot(of: hash) * layout.slotBytes
+        storage.withUnsafeBytes { CPUPrefetch.bytes(at: $0.baseAddress.map { $0 + offset }, count: Self.slotsPerProbe * layout.slotBytes) }
     }
 
     private subscript(slot: Int) -> UInt64 {

@@ -56,7 +56,7 @@ struct ChecksumFile: PageChecksumStore {
         walFramesSinceCheckpoint += commit.frameCount
     }
 
-    mutating func settle(_ map: PageMap) throws(StorageError) {
+    mutating func recordFullCheckpoint(_ map: PageMap) throws(StorageError) {
         do throws(StorageError) {
             if walFramesSinceCheckpoint > 0 {
                 appendPosition = try append(.checkpoint)

@@ -69,7 +69,7 @@ struct ChecksumHistory {
     }
 
     /// Whether the main file, without its `-wal`, may hold this version of a page: that of the last checkpoint, or of a later commit.
-    func mayBeInFile(checksum: UInt32, page: Int) -> Bool {
+    func mayBeInMainFile(checksum: UInt32, page: Int) -> Bool {
         page > checkpointChecksums.count || matchesCheckpoint(checksum: checksum, page: page)
             || commitsSinceCheckpoint.contains { $0.writtenPages.contains(PageVersion(page: UInt32(page), checksum: checksum)) }
     }

@@ -9,7 +9,7 @@ struct PageChecksumLoader {
         /// The `-sums` file has them.
         case stored(ChecksumHistory.RecoveredState)
         /// The checksums have to be recomputed, now that all rows were found intact. `doubt` is the reason to log, if there is one.
-        case checkedRows(doubt: String?)
+        case recomputed(doubt: String?)
     }
 
     let tablePath: String
@@ -41,7 +41,7 @@ struct PageChecksumLoader {
                 ofTable: tablePath, appendPosition: state.lastRecordEnd, walFramesSinceCheckpoint: state.walFramesSinceCheckpoint,
                 fileSystem)
             return PageChecksums(PageMap(checksums: state.pageChecksums, frames: log.committedFrames), store: store)
-        case .checkedRows(let doubt):
+        case .recomputed(let doubt):
             let checksums = try recompute(log, noticed)
             if let doubt { noticed("\(tablePath): \(doubt), but the table is sound: all rows were checked, and it gets new sums") }
             return checksums
@@ -89,7 +89,7 @@ struct PageChecksumLoader {
         if isUnreleased { try Schema.upgrade(connection, .table) }
         // Drop what users have added to the schema. A user's index may need a collation or a function that only their SQLite shell has, and
         // the check would mistake that for damage.
-        let restored = try DerivedSchema.restore(in: connection, .table)
+        let restored = try ViewsAndTriggers.restore(in: connection, .table)
         restored.forEach(noticed)
         return try ManualSchemaAdditions.dropIfAny(connection) || isUnreleased || !restored.isEmpty
     }

@@ -6,8 +6,8 @@ import DecreeSQLite
 /// Reads and writes collections. A collection has one row for its key, like a string. Its elements are looked up in the same order as rows:
 /// in the cache, in the changes since the last batch, in the last batch, and in the file.
 extension OverlaidRows {
-    var nextCollection: UInt64 { memory.largestRowID + 1 }
-    var countsWork: Bool { false }
+    var nextCollectionID: UInt64 { memory.largestRowID + 1 }
+    var isWorkCounted: Bool { false }
 
     func collection(of key: [UInt8]) throws -> Collection? {
         guard let row = try header(of: HashedKey(key)), !isExpiredOrFlushed(row, of: key) else { return nil }
@@ -58,7 +58,7 @@ extension OverlaidRows {
         return found
     }
 
-    func expectToRead(elementCount: UInt64) throws(TooMuchWork) { try costMeter.expectReadCost(Int(clamping: elementCount)) }
+    func announceRead(elementCount: UInt64) throws(TooMuchWork) { try costMeter.requireReadBudget(Int(clamping: elementCount)) }
 
     /// Passes the range's elements to `body` straight from the file, or returns false. Only a `TableView` with no unwritten changes to the
     /// collection does this. Other reads must use the cache and keep to their time slice.

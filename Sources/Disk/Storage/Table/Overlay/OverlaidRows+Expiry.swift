@@ -8,7 +8,7 @@ extension OverlaidRows {
     /// may have changed since it was queued.
     var nextExpiryTime: UInt64? { memory.expiryQueue?.first?.position.expiresAt }
 
-    var isExpiryBehindWrites: Bool { memory.expiryQueue?.expiryWorkDebt ?? 0 > 0 }
+    var isExpiryLagging: Bool { memory.expiryQueue?.expiryWorkDebt ?? 0 > 0 }
 
     /// Whether the expiry queue proves that no row has expired at `time`. It returns false when in doubt.
     func isNothingExpired(at time: UInt64) -> Bool {
@@ -41,7 +41,7 @@ extension OverlaidRows {
             if next.position != taken, isUnchangedSinceQueued(next) {
                 guard next.position.expiresAt <= time, workLeft > 0 else { break }
                 if next.isHashCollection {
-                    let count: Int = try dueFieldCount(
+                    let count: Int = try expiredFieldCount(
                         of: next.key, at: time,
                         limit: max(workLeft / KeyRemovalCost.costPerHashField, KeyRemovalCost.hashFieldsPerLogEntryMax))
                     if count > 0 { fieldCounts[next.key] = count }

@@ -10,7 +10,7 @@ extension OverlaidRows {
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { try mergedKeys(after: id, limit: limit, onlyIn: nil) }
 
     func keys(in database: DecreeRows.Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
-        guard database != .first else { return try searchAllRows(for: database, after: id, limit: limit) }
+        guard database != .first else { return try keysByFullScan(for: database, after: id, limit: limit) }
         return try mergedKeys(after: id, limit: limit, onlyIn: database)
     }
 

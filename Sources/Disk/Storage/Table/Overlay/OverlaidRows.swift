@@ -80,7 +80,7 @@ struct OverlaidRows: Rows {
         elementCache = ElementCache(bytesMax: cachedBytesMax)
         self.memory = memory
         self.fileReader = stored
-        if !isView { adaptHints() }
+        if !isView { resizeRowIDHints() }
     }
 
     /// Divides three times `byteCount` among the row id hints and the caches of pages, rows and elements. Hints replace most reads of the
@@ -88,7 +88,7 @@ struct OverlaidRows: Rows {
     /// leaves unused goes to the other, except for a margin that lets it grow again.
     mutating func resizeCaches(byteCount: Int) throws(StorageError) {
         bytesPerCache = byteCount
-        adaptHints()
+        resizeRowIDHints()
         let pages = max(byteCount - rowCache.rowIDHints.byteCount, byteCount / 4)
         let each = max(3 * byteCount - pages - rowCache.rowIDHints.byteCount, 0) / 2
         let rowsWant = rowCache.byteCount + each / 4
@@ -101,9 +101,9 @@ struct OverlaidRows: Rows {
         try fileReader.resizePageCache(byteCount: pages)
     }
 
-    private func adaptHints() {
+    private func resizeRowIDHints() {
         rowCache.rowIDHints.adapt(
-            to: HintLayout.Demand(
+            to: RowIDHintLayout.Requirements(
                 keyCount: count, largestID: largestID, bytesMax: bytesPerCache / 4 * 3, bytesMaxForAllKeys: bytesPerCache / 4 * 9))
     }
 
@@ -115,13 +115,13 @@ struct OverlaidRows: Rows {
 
     mutating func advance(to time: UInt64) { memory.logTimeMilliseconds = max(memory.logTimeMilliseconds, time) }
 
-    mutating func forgetTime() { memory.logTimeMilliseconds = 0 }
+    mutating func clearTime() { memory.logTimeMilliseconds = 0 }
 
     mutating func note(expired: ExpiredCounts) { self.expiredKeyAndFieldCounts.add(expired) }
 
     mutating func hide(_ flushed: FlushedRows) { memory.rowsHiddenByFlush = flushed }
 
-    mutating func reserveCollection() -> UInt64 {
+    mutating func reserveCollectionID() -> UInt64 {
         memory.largestRowID += 1
         return memory.largestRowID
     }
@@ -191,7 +191,7 @@ struct OverlaidRows: Rows {
         invariant(!fileReader.holdsFileLocks, "the reader sees each batch that memory has dropped")
         let batch = memory.changesSinceLastBatch
         memory.lastBatchNumber += 1
-        adaptHints()
+        resizeRowIDHints()
         memory.changesSinceLastBatch = RowChanges(after: memory.largestRowID)
         let obsolete = ObsoleteChanges(exchange(&memory.lastBatch, with: batch))
         memory.hasAllRowsInMemory = batch.clearsAllRows || (memory.hasAllRowsInMemory && batch.largestRowIDBeforeChanges == 0)
@@ -325,12 +325,12 @@ struct OverlaidRows: Rows {
     /// Returns `row`, or nil if its key has expired or is being removed by `FLUSHDB`.
     func unlessExpiredOrFlushed(_ row: InMemoryRow?, of key: Key) -> InMemoryRow? {
         row.flatMap {
-            isDue($0.keyExpiresAt, at: memory.logTimeMilliseconds) || memory.rowsHiddenByFlush.contains($0.id, of: key) ? nil : $0
+            hasExpiryPassed($0.keyExpiresAt, at: memory.logTimeMilliseconds) || memory.rowsHiddenByFlush.contains($0.id, of: key) ? nil : $0
         }
     }
 
     func isExpiredOrFlushed(_ row: RowHeader, of key: Key) -> Bool {
-        memory.rowsHiddenByFlush.contains(row.id, of: key) || isDue(row.keyExpiresAt, at: time)
+        memory.rowsHiddenByFlush.contains(row.id, of: key) || hasExpiryPassed(row.keyExpiresAt, at: time)
     }
 
     /// Answers a query from the state after all applied entries. The answer is `expiryPending` if it depends on a key that has expired by
@@ -404,7 +404,7 @@ struct OverlaidRows: Rows {
         guard let cached = rowCache[hashed], let state = cached.keyStateFromHeader else {
             return try header(of: hashed).flatMap { isExpiredOrFlushed($0, of: key) ? nil : $0.keyState }
         }
-        return memory.rowsHiddenByFlush.contains(cached.header.rowID, of: key) || isDue(state.expiresAt, at: time) ? nil : state
+        return memory.rowsHiddenByFlush.contains(cached.header.rowID, of: key) || hasExpiryPassed(state.expiresAt, at: time) ? nil : state
     }
 
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws {
@@ -489,14 +489,14 @@ struct OverlaidRows: Rows {
         memory.changesSinceLastBatch.remove(key, id: row.id)
         rowCache.rowIDHints.forget(row.id, of: key.hash)
         // Don't cache an expired key as absent. Most never come back, and their names would fill the cache of even a small table.
-        if isDue(row.expiresAt, at: time) { rowCache.forget(key) } else { rowCache.put(nil, at: key) }
+        if hasExpiryPassed(row.expiresAt, at: time) { rowCache.forget(key) } else { rowCache.put(nil, at: key) }
         memory.rowsHash &-= row.checksum
         memory.pendingChecksumRows.remove(id: row.id)
         memory.keyCount &-= 1
         memory.otherDatabaseKeyCounts.add(-1, of: key.bytes)
         guard let ttl = row.ttl else { return }
         memory.ttlCounts.replace(ttl, with: nil, of: key.bytes)
-        if isDue(ttl.keyExpiresAt, at: time) { expiredKeyAndFieldCounts.keys += 1 }
+        if hasExpiryPassed(ttl.keyExpiresAt, at: time) { expiredKeyAndFieldCounts.keys += 1 }
     }
 
     mutating func removeAll() {

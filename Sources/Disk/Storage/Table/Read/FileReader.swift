@@ -88,7 +88,7 @@ final class FileReader {
         if let nonblockingPagesMax {
             if !exchange(&hasStartedNonblockingReads, with: true) { nonblockingReads.begin(pageCount: nonblockingPagesMax) }
             guard let openStatements, nonblockingPagesMax > 0, NonblockingReads.isAvailable else {
-                nonblockingReads.refuse(.needsWait)
+                nonblockingReads.refuse(.needsBlockingRead)
                 throw WouldBlock()
             }
             openStatements.connection.setBusyTimeout(milliseconds: 0)

@@ -23,7 +23,7 @@ struct InlineReadView: ReadableRows {
     var count: UInt64 { rows.pointee.count }
     var others: OtherDatabaseKeyCounts { rows.pointee.others }
     var largestID: UInt64 { rows.pointee.largestID }
-    var nextCollection: UInt64 { rows.pointee.nextCollection }
+    var nextCollectionID: UInt64 { rows.pointee.nextCollectionID }
 
     func value(of key: Key) throws -> Bytes? { try string(of: key, reading: .max)?.bytes }
 
@@ -121,7 +121,7 @@ extension OverlaidRows {
             return true
         }
         guard cached.header.kind == nil, !cached.isValueStoredSeparately,
-            !isDue(cached.header.expiresAt, at: max(time, memory.logTimeMilliseconds)),
+            !hasExpiryPassed(cached.header.expiresAt, at: max(time, memory.logTimeMilliseconds)),
             !memory.rowsHiddenByFlush.contains(cached.header.rowID, of: key)
         else { return false }
         cached.withEmbeddedValue(body)
@@ -141,7 +141,9 @@ extension OverlaidRows {
     /// last applied entry and `time`.
     fileprivate func rowOrThrowIfExpiring(of key: Key, by time: UInt64) throws -> InMemoryRow? {
         guard let row = try row(of: HashedKey(key), valueBytesMax: InlineReadView.readBudgetBytes) else { return nil }
-        guard time <= memory.logTimeMilliseconds || !isDue(row.expiresAt, at: time) else { throw InlineReadView.CannotRunInline() }
+        guard time <= memory.logTimeMilliseconds || !hasExpiryPassed(row.expiresAt, at: time) else {
+            throw InlineReadView.CannotRunInline()
+        }
         return row
     }
 }

@@ -68,7 +68,7 @@ final class CPUCostMeter {
     }
 
     /// Throws if adding `work` would exceed `costUnitsMax`. Unlike `addReadCost`, it does not add the cost.
-    func expectReadCost(_ work: Int) throws(TooMuchWork) {
+    func requireReadBudget(_ work: Int) throws(TooMuchWork) {
         if costUnitsMax < .max, work > costUnitsMax - costUnits { throw TooMuchWork() }
     }
 

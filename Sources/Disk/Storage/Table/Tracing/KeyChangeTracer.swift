@@ -85,7 +85,7 @@ package final class KeyChangeTracer: ReplayTracer {
 
     private func reportChange(_ change: Change?, _ rows: OverlaidRows) throws {
         var all = rows
-        all.forgetTime()
+        all.clearTime()
         hasRow = try hasRow(in: rows)
         try report(change, all)
     }

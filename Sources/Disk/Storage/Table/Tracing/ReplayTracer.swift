@@ -19,7 +19,7 @@ package class ReplayTracer {
     /// The origins of the commands that take effect later. A command that waits or runs in steps is listed under its own slot, and a
     /// cross-shard transaction under the slot of its commit.
     private var originsBySlot: [Slot: CommandOrigin] = [:]
-    private var prepareByTransaction: [TransactionID: CommandOrigin] = [:]
+    private var prepareOriginByTransaction: [TransactionID: CommandOrigin] = [:]
     private var lastWrite: (slot: Slot, position: Int?) = (.none, nil)
 
     /// Called each time that the table is opened, before any entry is applied.
@@ -38,9 +38,9 @@ package class ReplayTracer {
         currentEntry = CommandOrigin(slot: slot, stamp: stamp, of: command)
         guard case .twoPhase(let step) = command.mutation else { return }
         switch step {
-        case .prepare(let request): prepareByTransaction[request.id] = prepareByTransaction[request.id] ?? currentEntry
-        case .commit(let id, _): originsBySlot[slot] = prepareByTransaction.removeValue(forKey: id)
-        case .abort(let id): prepareByTransaction[id] = nil
+        case .prepare(let request): prepareOriginByTransaction[request.id] = prepareOriginByTransaction[request.id] ?? currentEntry
+        case .commit(let id, _): originsBySlot[slot] = prepareOriginByTransaction.removeValue(forKey: id)
+        case .abort(let id): prepareOriginByTransaction[id] = nil
         default: break
         }
     }

@@ -8,7 +8,7 @@ package struct TracedWrite {
     package let mutation: Mutation
     package let origin: CommandOrigin
     /// The slot that identifies the command while the state machine runs it. It is unique among the running commands.
-    package let runsAt: Slot
+    package let executionSlot: Slot
     /// Whether the write was refused, and so had no effect. This is set only after its last step.
     package fileprivate(set) var isRefused = false
 }
@@ -26,20 +26,20 @@ package protocol WriteObserver: AnyObject {
 package final class WriteTracer: ReplayTracer {
     private let observer: any WriteObserver
     /// The slots of the writes that have begun and not yet ended.
-    private var running: Set<Slot> = []
+    private var runningWriteSlots: Set<Slot> = []
 
     package init(_ observer: any WriteObserver) { self.observer = observer }
 
     private func write(_ mutation: Mutation, at slot: Slot) -> TracedWrite? {
         switch mutation {
-        case .write, .transaction, .resetClock: TracedWrite(mutation: mutation, origin: origin(ofWriteAt: slot), runsAt: slot)
+        case .write, .transaction, .resetClock: TracedWrite(mutation: mutation, origin: origin(ofWriteAt: slot), executionSlot: slot)
         default: nil
         }
     }
 
     override func willApplyWrite(_ mutation: Mutation, at slot: Slot, position: Int?, _ rows: borrowing OverlaidRows) throws {
         try super.willApplyWrite(mutation, at: slot, position: position, rows)
-        guard let write = write(mutation, at: slot), running.insert(slot).inserted else { return }
+        guard let write = write(mutation, at: slot), runningWriteSlots.insert(slot).inserted else { return }
         let before = copy rows
         try observer.willWrite(write, in: transfers) { before }
     }
@@ -48,18 +48,18 @@ package final class WriteTracer: ReplayTracer {
         let changes = rows.takeTracedChanges()
         guard var write = write(mutation, at: slot) else { return }
         write.isRefused = isRefused
-        if isLast { running.remove(slot) }
+        if isLast { runningWriteSlots.remove(slot) }
         try observer.didWrite(write, changes, isLast: isLast, in: transfers) { rows }
     }
 
     override func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {
         let isDeferred = if case .failed(.deferred) = outcome { true } else { false }
-        if !isDeferred, running.contains(currentEntry.slot) {
+        if !isDeferred, runningWriteSlots.contains(currentEntry.slot) {
             try didApplyWrite(mutation, at: currentEntry.slot, isLast: true, isRefused: outcome.isRefusal, &rows)
         } else {
             _ = rows.takeTracedChanges()
         }
-        if !running.isEmpty, machine.deferred.isIdle { running = [] }
+        if !runningWriteSlots.isEmpty, machine.deferred.isIdle { runningWriteSlots = [] }
         try super.didApply(mutation, outcome, machine, &rows)
     }
 }

@@ -48,7 +48,7 @@ struct ElementWriter: ~Copyable {
     private borrowing func write(_ value: Bytes, at place: Bytes, of collection: UInt64) throws(StorageError) {
         var longValueID: Int64?
         if value.count > Self.inRowValueBytesMax {
-            longValueID = try insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runInserting() }
+            longValueID = try insertLongValue.binding(value, at: 1) { () throws(StorageError) in try insertLongValue.runReturningRowID() }
         }
         let inline = longValueID == nil ? value : []
         let checksum = Element.checksum(place, value)
@@ -72,7 +72,7 @@ struct ElementWriter: ~Copyable {
                 try upsertElement.bind(collection, at: 3)
                 try upsertElement.bind(checksum, at: 4)
                 if let longValueID { try upsertElement.bind(longValueID, at: 5) }
-                return try upsertElement.runCounting() == 1
+                return try upsertElement.runReturningChangeCount() == 1
             }
         }
     }

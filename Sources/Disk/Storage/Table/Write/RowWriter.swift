@@ -63,7 +63,7 @@ struct RowWriter: ~Copyable {
 
     private borrowing func deleteRow(_ id: UInt64) throws(StorageError) {
         try delete.bind(id, at: 1)
-        guard try delete.runCounting() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
+        guard try delete.runReturningChangeCount() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
     }
 
     private borrowing func insertRow(_ row: InMemoryRow, at key: Key) throws(StorageError) {
@@ -84,7 +84,7 @@ struct RowWriter: ~Copyable {
             try statement.bind(row.modifiedSlot, at: 3)
             try statement.bind(row.checksum, at: 4)
             try statement.bind(row.id, at: 5)
-            return try statement.runCounting() == 1
+            return try statement.runReturningChangeCount() == 1
         }
     }
 }

@@ -89,7 +89,7 @@ extension TableFile {
         let isDone = try snapshotCopier?.copyReturningIsDone(pages: pages)
         // Start the writeback of only the newest pages. A sync would also rewrite the earlier pages that each batch changes in the copy.
         do throws(StorageError) {
-            if isDone == false { try environment.fileSystem.writeBehind(path, upTo: UInt64(copied * DatabaseKind.pageBytes)) }
+            if isDone == false { try environment.fileSystem.startWriteback(path, upTo: UInt64(copied * DatabaseKind.pageBytes)) }
         } catch {
             // The error ends only the copy, since its file may merely have been deleted.
             snapshotCopier = nil

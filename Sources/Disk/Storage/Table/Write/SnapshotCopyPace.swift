@@ -2,20 +2,20 @@
 /// step between two batches, a copy would make almost no progress under load.
 package struct SnapshotCopyPace {
     /// The pages to copy for each row that a batch changes. Copying this many takes about as long as writing one row.
-    private static let pagesOwedPerChange: Int = 4
-    private static let pagesOwedMax: Int = 64 * SnapshotCopier.pagesPerStep
+    private static let pagesDuePerChange: Int = 4
+    private static let pagesDueMax: Int = 64 * SnapshotCopier.pagesPerStep
 
     /// The pages to copy before the next batch.
-    private var pagesOwed: Int = 0
+    private var pagesDueBeforeNextBatch: Int = 0
 
     package init() {}
 
     package mutating func recordBatch(changeCount: Int) {
-        pagesOwed = min(pagesOwed + changeCount * Self.pagesOwedPerChange, Self.pagesOwedMax)
+        pagesDueBeforeNextBatch = min(pagesDueBeforeNextBatch + changeCount * Self.pagesDuePerChange, Self.pagesDueMax)
     }
 
     package mutating func recordStepReturningIsBehind() -> Bool {
-        pagesOwed = max(pagesOwed - SnapshotCopier.pagesPerStep, 0)
-        return pagesOwed > 0
+        pagesDueBeforeNextBatch = max(pagesDueBeforeNextBatch - SnapshotCopier.pagesPerStep, 0)
+        return pagesDueBeforeNextBatch > 0
     }
 }

@@ -8,7 +8,7 @@ extension TableFile {
     /// The lower limit on the pages that one step of shrinking may change, so that it progresses however many replicas share the disk.
     private static let pagesPerStepMin = 64
     /// A file can give back all of its free pages in one step only if at most this many of its pages are in use.
-    private static let oneStepShrinkUsedPagesMax: Int64 = 16_384
+    private static let usedPagesMaxForOneStepShrink: Int64 = 16_384
 
     private static let fullAutoVacuumMode: Int64 = 1
     private static let incrementalVacuumPragma: String = "PRAGMA auto_vacuum = INCREMENTAL"
@@ -24,13 +24,14 @@ extension TableFile {
         guard pendingBatches.isEmpty else { return .notNeeded }
         if try hasOrphanedElements() {
             if let step = resultIfShrinkingIsBlocked { return step }
-            return try deleteSomeOrphanedElements(pagesMax: stepPages(upTo: walTruncationThresholdFrames, replicaCount: replicaCount))
+            return try deleteSomeOrphanedElements(
+                pagesMax: pageLimitPerStep(upTo: walTruncationThresholdFrames, replicaCount: replicaCount))
         }
         // Restore incremental auto-vacuum, in case an earlier process ended in the middle of `releaseAllFreePages`.
         if try connection.integer("PRAGMA auto_vacuum") == Self.fullAutoVacuumMode { try connection.execute(Self.incrementalVacuumPragma) }
         guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
         if let step = resultIfShrinkingIsBlocked { return step }
-        let pages = stepPages(upTo: Self.pagesPerShrinkStep, replicaCount: replicaCount)
+        let pages = pageLimitPerStep(upTo: Self.pagesPerShrinkStep, replicaCount: replicaCount)
         try canShrinkInOneStep() && !isLowOnSpace && !walLimit.isDiskSpaceLow(connection)
             ? releaseAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(pages))")
         return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .needsMoreSteps : .finished
@@ -50,7 +51,7 @@ extension TableFile {
         return mayHaveOrphanedElements
     }
 
-    private borrowing func stepPages(upTo pages: Int, replicaCount: Int) -> Int {
+    private borrowing func pageLimitPerStep(upTo pages: Int, replicaCount: Int) -> Int {
         guard replicaCount > 1, walLimit.isDiskSpaceLow(connection) else { return pages }
         return min(pages, max(walTruncationThresholdFrames / replicaCount, Self.pagesPerStepMin))
     }
@@ -66,7 +67,7 @@ extension TableFile {
     private borrowing func canShrinkInOneStep() throws(StorageError) -> Bool {
         let free = try connection.integer("PRAGMA freelist_count") ?? 0
         let used = try (connection.integer("PRAGMA page_count") ?? 0) - free
-        return used <= min(Self.oneStepShrinkUsedPagesMax, free) && walLimit.hasFreeSpace(forFrames: used, connection)
+        return used <= min(Self.usedPagesMaxForOneStepShrink, free) && walLimit.hasFreeSpace(forFrames: used, connection)
     }
 
     /// Gives all free pages back to the file system in one commit, by switching briefly to `auto_vacuum = FULL`, which drops the free list

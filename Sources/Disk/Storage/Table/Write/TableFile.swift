@@ -216,7 +216,7 @@ struct TableFile: ~Copyable {
         isWALPinnedByReader = !checkpoint.isComplete
         if isWALPinnedByReader { return nil }
         // Tell the page checksums about the checkpoint. They can't notice it by themselves if another program has copied the frames.
-        try checksums.settle()
+        try checksums.recordFullCheckpoint()
         // Truncate a long write-ahead log, since the next opening reads all of it. If a reader prevents that, a later checkpoint does it.
         if checkpoint.frames >= walTruncationThresholdFrames {
             do throws(StorageError) {

@@ -46,7 +46,7 @@ final class TableWriter: Sendable {
     private static let cacheBytesPerRandomAccessChange = 3 * DatabaseKind.pageBytes
     /// An idle table that was reopened for a write is closed again if it gets at most `batchCount` batches within `time`. Otherwise one
     /// write to each of a thousand shards would keep all their tables open.
-    private static let writeRateStillCountedAsIdle: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
+    private static let idleWriteRateMax: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let startupMaintenanceDelay = TimeSpan.milliseconds(40_000)
     /// How long a batch must stall on a full disk before it is reported as too large. The disk may be full only briefly, and the report
     /// reopens the replica, which costs an election.
@@ -105,7 +105,7 @@ final class TableWriter: Sendable {
     private func releaseMemory(afterBatchOf byteCount: Int) {
         if byteCount >= Self.largeBatchBytes { hadLargeBatchSinceHeapTrim.store(true, ordering: .relaxed) }
         if byteCount < Self.largeBatchBytes / 16, hadLargeBatchSinceHeapTrim.exchange(false, ordering: .relaxed) {
-            FreeMemory.scheduleTrim()
+            HeapTrimmer.scheduleTrim()
         }
     }
 
@@ -154,9 +154,9 @@ final class TableWriter: Sendable {
             return count == 1
         }
         guard isFirst else { return }
-        executor.enqueue(after: Self.writeRateStillCountedAsIdle.time) { [weak self] in
+        executor.enqueue(after: Self.idleWriteRateMax.time) { [weak self] in
             guard let self, !file.isClosing else { return }
-            if batchesSinceReopening.withLock({ $0 ?? .max }) <= Self.writeRateStillCountedAsIdle.batchCount {
+            if batchesSinceReopening.withLock({ $0 ?? .max }) <= Self.idleWriteRateMax.batchCount {
                 _ = closeIfIdle(forScrubPasses: 0)
             }
             batchesSinceReopening.withLock { $0 = nil }
@@ -196,7 +196,7 @@ final class TableWriter: Sendable {
             guard let batch = file.pendingBatches.first, batch.state.appliedUpTo > file.committedUpTo.next else { return nil }
             return batch.rowChanges.changedKeyAndElementCount > quota ? file.committedUpTo : nil
         }
-        if let slot, let slot { handlers.onCompletion(.tableBatchOutgrewDisk(after: slot)) }
+        if let slot, let slot { handlers.onCompletion(.tableBatchExceedsFreeSpace(after: slot)) }
     }
 
     var lastReportedStall: StorageStall? { stallReportSchedule.withLock { $0.lastReport } }
@@ -238,7 +238,7 @@ final class TableWriter: Sendable {
             // Force a checkpoint after the last step, since the file gets smaller only at a complete checkpoint. Force one while waiting
             // for a reader too, since its success shows that the reader has left.
             checkpoint(isForced: step != .needsMoreSteps || isLowOnSpace)
-            if step == .finished { FreeMemory.scheduleTrim() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
+            if step == .finished { HeapTrimmer.scheduleTrim() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
         }
     }
 
@@ -256,7 +256,7 @@ final class TableWriter: Sendable {
             usedFileBytes.store(try file.usedBytes(), ordering: .relaxed)
             let durable = try file.checkpoint(isForced: isWanted)
             // Keep trimming the write-ahead log until clients' writes resume. Otherwise it would take all the space that deletes free.
-            try isShortOfSpace ? file.trimWALIfGrown() : file.walTrimmer.recordOwnSpace()
+            try isShortOfSpace ? file.trimWALIfGrown() : file.walTrimmer.recordBaselineSize()
             // Another checkpoint is also needed if a reader has blocked this one. Comparing slots can miss that, since shrinking the file
             // writes frames without advancing the slot.
             return (durable, file.durableUpTo < file.committedUpTo || file.isWALPinnedByReader)

@@ -5,7 +5,7 @@ import NIOCore
 /// buffer. So only the sending side is shut down at first. The socket closes once the client has all replies and stops sending.
 final class LingeringClose {
     /// A client that has sent nothing for this long is assumed to have finished sending.
-    private static let quietTime = TimeAmount.milliseconds(100)
+    private static let inputIdleTimeout = TimeAmount.milliseconds(100)
 
     private let channel: any Channel
     private let descriptor: Int32
@@ -31,10 +31,10 @@ final class LingeringClose {
         // Once the channel has closed its socket, the descriptor may belong to another file.
         guard channel.isActive else { return }
         guard !isClientDone, channel.eventLoop.now < deadline else { return channel.close(promise: nil) }
-        channel.eventLoop.assumeIsolated().scheduleTask(in: Self.quietTime) { [self] in closeOnceClientIsDone() }
+        channel.eventLoop.assumeIsolated().scheduleTask(in: Self.inputIdleTimeout) { [self] in closeOnceClientIsDone() }
     }
 
-    private var isClientDone: Bool { channel.eventLoop.now >= lastInputAt + Self.quietTime && unacknowledgedBytes == 0 }
+    private var isClientDone: Bool { channel.eventLoop.now >= lastInputAt + Self.inputIdleTimeout && unacknowledgedBytes == 0 }
 
     /// The bytes in the socket's send buffer that the client's machine has not acknowledged.
     private var unacknowledgedBytes: Int32 {

@@ -81,7 +81,7 @@ struct ReplyRing {
     func unansweredSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.awaitsAnswer ? $0 : nil } }
 
     /// Stores an answer in its slot, and returns the record of the command that it answers.
-    mutating func storeAnswerAndGetCommand(_ sequence: Int, with answer: Answer) -> CommandInFlight? {
+    mutating func storeAnswer(_ sequence: Int, with answer: Answer) -> CommandInFlight? {
         guard let slot = unansweredSlot(sequence) else { violated("a command is answered once") }
         slot.answer = answer
         storedAnswerBytes += answer.byteCount

@@ -18,7 +18,7 @@ final class ReplyWriter {
         case requestDeferred(isSilent: Bool)
     }
 
-    var owedReplies = ReplyRing()
+    var pendingReplies = ReplyRing()
     /// The client that gets these replies. Nil until the gateway has admitted the connection.
     var client: ClientState?
     private(set) var output: ClientOutputBuffer
@@ -41,7 +41,7 @@ final class ReplyWriter {
     }
 
     /// The size of the replies and messages that are held in memory for the client.
-    var unsentBytes: Int { output.bytesInMemory + owedReplies.storedAnswerBytes + heldPushes.readableBytes }
+    var unsentBytes: Int { output.bytesInMemory + pendingReplies.storedAnswerBytes + heldPushes.readableBytes }
 
     /// Whether admission control lets the connection begin another command.
     var passesAdmissionControl: Bool { gateway.admission.admitsNextCommand(admissionLoad) }
@@ -66,14 +66,14 @@ final class ReplyWriter {
     /// for admission control.
     func reserveReplySlot(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
         if command.admissionWorkUnits > 0 { gateway.admission.commandBegan(command.admissionWorkUnits, &admissionLoad) }
-        return owedReplies.append(
+        return pendingReplies.append(
             ReplyRing.Slot(
                 replyForm: form, protocolVersion: version, answer: .notYetReceived, isSuppressed: isReplySuppressed, command: command))
     }
 
     /// Reserves the next position in the order of replies for a reply that the gateway makes itself, and returns its sequence number.
     func reserveReplySlot(_ version: ProtocolVersion) -> Int {
-        owedReplies.append(
+        pendingReplies.append(
             ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .notYetReceived, isSuppressed: isReplySuppressed))
     }
 
@@ -81,7 +81,7 @@ final class ReplyWriter {
     func holdPushes(until sequence: Int) { pushesHeldUntilReplySequence = sequence }
 
     func commandRouted(_ sequence: Int, to shard: Int?) {
-        if let work = owedReplies.recordShardAndGetWorkUnits(shard: shard, of: sequence) {
+        if let work = pendingReplies.recordShardAndGetWorkUnits(shard: shard, of: sequence) {
             gateway.admission.commandRouted(work, to: shard, &admissionLoad)
         }
     }
@@ -91,13 +91,13 @@ final class ReplyWriter {
         if case .fromCommandService(.failed(let failure)) = answer { gateway.latencyRecorder.recordFailure(failure) }
         if sequence == requestsHeldUntilReplySequence { requestsHeldUntilReplySequence = nil }
         // Fast path: most answers arrive in order, and can be written immediately instead of being stored in their slot.
-        if let slot = owedReplies.popIfOldestAndUnanswered(sequence) {
+        if let slot = pendingReplies.popIfOldestAndUnanswered(sequence) {
             recordCompletion(of: slot.command)
             write(answer, for: slot)
         } else {
-            recordCompletion(of: owedReplies.storeAnswerAndGetCommand(sequence, with: answer))
+            recordCompletion(of: pendingReplies.storeAnswer(sequence, with: answer))
         }
-        while let slot = owedReplies.popOldestIfAnswered() { write(slot.answer, for: slot) }
+        while let slot = pendingReplies.popOldestIfAnswered() { write(slot.answer, for: slot) }
         if sequence == pushesHeldUntilReplySequence {
             pushesHeldUntilReplySequence = nil
             if !isHoldingBackPushes { releasePushes() }
@@ -117,7 +117,7 @@ final class ReplyWriter {
         output.currentChunk.write(answer, in: slot.replyForm, as: slot.protocolVersion)
         if let command = slot.command, output.currentChunk.getInteger(at: output.currentChunk.readerIndex + start) == UInt8(ascii: "-") {
             gateway.latencyRecorder.countErrorReply(
-                output.currentChunk.readableBytesView.dropFirst(start + 1), command: command.commandTableIndex)
+                output.currentChunk.readableBytesView.dropFirst(start + 1), command: command.statisticsIndex)
         }
         output.startNewChunkIfFull()
     }
@@ -140,17 +140,17 @@ final class ReplyWriter {
         // `CLIENT REPLY` does not suppress pushes.
         let isPush: Bool = if case .push = reply { true } else { false }
         if isReplySuppressed, !isPush { return }
-        if owedReplies.isEmpty {
+        if pendingReplies.isEmpty {
             output.currentChunk.write(reply, as: version)
             output.startNewChunkIfFull()
         } else {
-            _ = owedReplies.append(ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .fromGateway(reply)))
+            _ = pendingReplies.append(ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .fromGateway(reply)))
         }
     }
 
     /// Writes a bulk string, or null, directly to the output.
     func append(string: UnsafeRawBufferPointer?, _ version: ProtocolVersion) {
-        assert(owedReplies.isEmpty, "an inline reply overtakes no reply that is owed")
+        assert(pendingReplies.isEmpty, "an inline reply overtakes no reply that is owed")
         if let string { output.currentChunk.writeBulk(string) } else { output.currentChunk.write(.null, as: version) }
         output.startNewChunkIfFull()
     }
@@ -179,7 +179,7 @@ final class ReplyWriter {
     /// Tells admission control that all unanswered commands have ended, because the connection is closing. Some of them were never sent,
     /// and so would never end by being answered. It must be called only once, or their load would be subtracted twice.
     func releaseAdmissionControlLoad() {
-        for command in owedReplies.unansweredCommands { gateway.admission.commandEnded(command, &admissionLoad) }
+        for command in pendingReplies.unansweredCommands { gateway.admission.commandEnded(command, &admissionLoad) }
     }
 
     func discardOutput() { output = ClientOutputBuffer(chunkBytesMax: 0) }

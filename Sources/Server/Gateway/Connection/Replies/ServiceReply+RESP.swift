@@ -46,7 +46,7 @@ extension ServiceReply {
         guard case .outcome(let outcome) = self else { return 128 }
         switch outcome {
         case .value(let value), .set(_, let value): return (value?.count ?? 0) + 16
-        case .values(let values): return 16 + 16 * values.count + values.stringBytes
+        case .values(let values): return 16 + 16 * values.count + values.stringByteCount
         case .integers(let numbers): return 16 + 16 * numbers.count
         case .page(_, let keys): return keys.reduce(16) { $0 + $1.count + 16 }
         case .transaction(let outcomes): return outcomes?.reduce(16) { $0 + ServiceReply.outcome($1).byteCount } ?? 16

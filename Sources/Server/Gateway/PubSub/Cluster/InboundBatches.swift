@@ -11,7 +11,7 @@ struct InboundBatches {
     private var peerSubscriberCounts: [Topic: Int] = [:]
     /// The last batch number received from each recently seen process of the peer, other than the current one. A delayed packet from before
     /// a restart looks like another restart. This list lets the live process resume where it was, once its next packet arrives.
-    private var resumePointsOfFormerProcesses: [(process: UInt64, position: UInt64)] = []
+    private var previousProcessPositions: [(process: UInt64, position: UInt64)] = []
 
     private static let rememberedPeerProcessesMax: Int = 8
 
@@ -27,11 +27,11 @@ struct InboundBatches {
     /// previous process, and returns them as negative changes.
     mutating func switchToPeerProcess(_ next: UInt64) -> [TopicSubscriberCount] {
         let changes = discardPeerSubscriberCounts()
-        if let process = peerProcessID { resumePointsOfFormerProcesses.append((process, lastReceivedBatchNumber)) }
+        if let process = peerProcessID { previousProcessPositions.append((process, lastReceivedBatchNumber)) }
         peerProcessID = next
-        lastReceivedBatchNumber = resumePointsOfFormerProcesses.first { $0.process == next }?.position ?? 0
-        resumePointsOfFormerProcesses = Array(
-            resumePointsOfFormerProcesses.filter { $0.process != next }.suffix(Self.rememberedPeerProcessesMax))
+        lastReceivedBatchNumber = previousProcessPositions.first { $0.process == next }?.position ?? 0
+        previousProcessPositions = Array(
+            previousProcessPositions.filter { $0.process != next }.suffix(Self.rememberedPeerProcessesMax))
         needsAllSubscriberCounts = lastReceivedBatchNumber > 0
         return changes
     }

@@ -15,7 +15,7 @@ struct OutboundBatches {
     private var channelsWithLostMessages = ChannelsWithLostMessages()
     /// The number of the last batch of the most recent complete list of this node's subscriber counts. Such a list can span several
     /// batches.
-    private var lastFullCountListBatchNumber: UInt64 = 0
+    private var countsSnapshotEndBatchNumber: UInt64 = 0
     private var lastSentBatchNumber: UInt64 = 0
     /// A counter that is sent in each probe (a request for an acknowledgement) and echoed in its answer, so that stale answers can be
     /// ignored. It is incremented when a resend begins, or when the route may have changed or the peer restarted. An older answer then
@@ -67,7 +67,7 @@ struct OutboundBatches {
     /// Whether to send the peer all of this node's subscriber counts. True if the peer asks for them and has received the last such list,
     /// so that the backlog never holds two lists.
     func shouldSendAllSubscriberCounts(after receipt: PubSubPacket.BatchAcknowledgement) -> Bool {
-        receipt.needsAllSubscriberCounts && receipt.lastReceivedBatchNumber >= lastFullCountListBatchNumber
+        receipt.needsAllSubscriberCounts && receipt.lastReceivedBatchNumber >= countsSnapshotEndBatchNumber
     }
 
     mutating func append(allSubscriberCounts allCounts: [TopicSubscriberCount], at now: NIODeadline) {
@@ -78,7 +78,7 @@ struct OutboundBatches {
             entry.bytesTowardBacklogLimit = 0
             unacknowledgedBatches.append(entry)
         }
-        lastFullCountListBatchNumber = lastQueuedBatchNumber
+        countsSnapshotEndBatchNumber = lastQueuedBatchNumber
     }
 
     mutating func dropExpiredBatches(at now: NIODeadline) {

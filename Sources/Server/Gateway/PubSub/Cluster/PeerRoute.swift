@@ -17,7 +17,7 @@ struct PeerRoute {
     static let tickInterval: TimeAmount = .milliseconds(200)
     private static let ticksBeforeRouteSearch: Int = 5
     private static let silentTicksUntilUnreachable: Int = 10
-    private static let relaysProbedTogetherMax: Int = 3
+    private static let concurrentRelayProbesMax: Int = 3
 
     var isReachable: Bool { isDirectlyConnected || ticksSinceLastPacket < Self.silentTicksUntilUnreachable }
     /// Whether to ask the peer for an acknowledgement at this timer tick. A reachable peer is asked at every tick, and an unreachable one
@@ -55,7 +55,7 @@ struct PeerRoute {
     mutating func advanceToNextProbeRoutes(among neighbours: [NodeID]) -> [NodeID?] {
         guard isSearchingForRoute else { return [relayNode] }
         var relays: [NodeID?] = [nil]
-        for _ in 0..<min(neighbours.count, Self.relaysProbedTogetherMax) {
+        for _ in 0..<min(neighbours.count, Self.concurrentRelayProbesMax) {
             relayCandidateIndex = (relayCandidateIndex + 1) % neighbours.count
             relays.append(neighbours[relayCandidateIndex])
         }

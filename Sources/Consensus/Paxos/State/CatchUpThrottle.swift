@@ -1,0 +1,82 @@
+/// Decides for what share of the time a leader accepts writes, so that a follower catches up (docs/internals/snapshots.md, "Under load").
+/// It does not limit slots per second: clients' waits would then grow with the number of clients, and slots differ in size.
+///
+/// The share is at least a quarter. A follower that needs less is faulty, and must not hold up its group.
+struct CatchUpThrottle: Hashable, Sendable {
+    private struct Sample: Hashable, Sendable {
+        let takenAt: Instant
+        let leader: Slot
+        let follower: Slot
+    }
+
+    private struct SnapshotAttempt: Hashable, Sendable {
+        /// The first slot that the follower lacks and the log has dropped.
+        let slot: Slot
+        let noticedAt: Instant
+        let throttlesUntil: Instant
+    }
+
+    private static let samplingInterval = TimeSpan.milliseconds(2000)
+    /// The lowest write rate that counts as load. A lower one says little about how fast a follower can apply.
+    private static let loadSlotsPerSecondMin = 20
+    private static let writeTimeShareMin = 0.25
+    private static let cooldown = TimeSpan.milliseconds(60_000)
+
+    private(set) var writeTimeShare: Double = 1
+    private var appliedSlotsPerSecond = 0
+    /// Until this time, writes are not paused for this follower, because pausing them did not help it.
+    private var cooldownEndsAt = Instant.zero
+    private var sample: Sample?
+    private var lastSnapshotAttempt: SnapshotAttempt?
+
+    /// Updates `writeTimeShare` from the applied indexes of leader and follower. The follower counts as behind if it lags by more than one
+    /// interval's writes, or by more than `lagMax` slots.
+    mutating func updateShare(leader: Slot, follower: Slot, lagMax: Int, at now: Instant) {
+        let next = Sample(takenAt: now, leader: leader, follower: follower)
+        guard let last = sample else { return sample = follower < leader ? next : nil }
+        let lag = follower.distance(to: leader)
+        if lag <= min(appliedSlotsPerSecond / 5, lagMax / 2) { writeTimeShare = 1 }
+        guard now - last.takenAt >= Self.samplingInterval else { return }
+        sample = next
+        func rate(from first: Slot, to end: Slot) -> Int { Int(Double(first.distance(to: end)) * 1000 / (now - last.takenAt).milliseconds) }
+        let written = rate(from: last.leader, to: leader)
+        appliedSlotsPerSecond = rate(from: last.follower, to: follower)
+        guard writeTimeShare < 1 || follower < last.leader || lag > lagMax else { return lastSnapshotAttempt = nil }
+        guard written >= Self.loadSlotsPerSecondMin else { return writeTimeShare = 1 }
+        if let lastSnapshotAttempt, follower < lastSnapshotAttempt.slot {
+            return writeTimeShare = now < lastSnapshotAttempt.throttlesUntil ? Self.writeTimeShareMin : 1
+        }
+        let wanted = writeTimeShare * 0.75 * Double(appliedSlotsPerSecond) / Double(written)
+        if writeTimeShare < 1, wanted < Self.writeTimeShareMin {
+            guard writeTimeShare == Self.writeTimeShareMin, appliedSlotsPerSecond <= written else {
+                return writeTimeShare = Self.writeTimeShareMin
+            }
+            cooldownEndsAt = now + Self.cooldown
+        }
+        writeTimeShare = wanted >= Self.writeTimeShareMin && now >= cooldownEndsAt ? min(wanted, 1) : 1
+    }
+
+    /// Records that the follower needs a snapshot. If the log was compacted past its previous snapshot, writes are slowed for up to twice
+    /// as long as that attempt took.
+    mutating func recordSnapshotNeeded(at slot: Slot, _ now: Instant) {
+        guard slot != lastSnapshotAttempt?.slot else { return }
+        lastSnapshotAttempt = SnapshotAttempt(
+            slot: slot, noticedAt: now, throttlesUntil: now + (now - (lastSnapshotAttempt?.noticedAt ?? now)) * 2)
+    }
+}
+
+/// Turns the share of time allowed for writes into pauses of at most 300 ms.
+struct WritePauses: Hashable, Sendable {
+    private static let excessMillisecondsMax = 75.0
+
+    private(set) var isPaused = false
+    /// For how many milliseconds writes have run beyond their share.
+    private var excessMilliseconds = 0.0
+
+    mutating func advance(by span: TimeSpan, writeTimeShare: Double) {
+        excessMilliseconds =
+            writeTimeShare == 1
+            ? 0 : min(excessMilliseconds + span.milliseconds * ((isPaused ? 0 : 1) - writeTimeShare), Self.excessMillisecondsMax)
+        isPaused = excessMilliseconds > (isPaused ? 0 : Self.excessMillisecondsMax / 2)
+    }
+}

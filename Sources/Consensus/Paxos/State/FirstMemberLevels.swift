@@ -1,0 +1,29 @@
+/// The feature levels that the first members have reported to a bootstrapping replica
+/// (docs/internals/feature-levels.md, "The first level").
+struct FirstMemberLevels: Hashable, Sendable {
+    /// Each member's reported level. At most one incarnation of each node is kept.
+    private var levelsByMember: [MemberID: FeatureLevel]
+
+    init(own memberID: MemberID, supporting level: FeatureLevel) { levelsByMember = [memberID: level] }
+
+    var nodes: [NodeID] { levelsByMember.keys.map(\.node).sorted() }
+
+    /// Records the level in an introduction. A `ready` sender reports it for all first members, since they may not all reach each other.
+    mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
+        // Ignore a message in wire version 3, with which every link starts, since it carries no level.
+        guard message.rememberedVotes != nil else { return }
+        // Count at least the oldest supported level. A replica that became ready under an earlier release may report a lower one.
+        let level = max(message.supportedLevel, .floor)
+        for memberID in message.stage == .ready ? message.members.map(\.memberID) : [sender.memberID]
+        where levelsByMember[memberID] ?? .floor <= level {
+            levelsByMember = levelsByMember.filter { $0.key.node != memberID.node }
+            levelsByMember[memberID] = level
+        }
+    }
+
+    /// The highest level that all these members support. Nil while that is unknown.
+    func commonLevel(to members: [Configuration.Member]) -> FeatureLevel? {
+        let known = members.compactMap { levelsByMember[$0.memberID] }
+        return known.count == members.count ? known.min() : nil
+    }
+}

@@ -1,0 +1,72 @@
+/// A leader's record of one follower's read lease, and the decision whether the follower keeps up well enough to have one
+/// (docs/internals/distance.md, "Holders that fall behind").
+struct FollowerReadLease: Hashable, Sendable {
+    enum Verdict {
+        case grant
+        case refuse
+        /// No lease yet: the follower first has to acknowledge a trial entry in time.
+        case needsTrialEntry
+    }
+
+    /// When the read lease ends. Until then, no slot becomes visible without the follower's acknowledgement. Nil if the leader does not
+    /// wait for it.
+    private(set) var endsAt: Instant?
+    /// The last slot that may have become visible without this follower. It must have that slot before it may use the lease.
+    private(set) var requiredSlotForLease: Slot = .none
+    /// A proposed slot by which the leader measures whether the follower is late.
+    private var sample: Sample?
+    private var backOff: TimeSpan = .zero
+    private var retriesAt: Instant = .zero
+
+    private struct Sample: Hashable, Sendable {
+        let slot: Slot
+        let takenAt: Instant
+    }
+
+    private static let backOffMin: TimeSpan = .milliseconds(1000)
+    private static let backOffMax: TimeSpan = .milliseconds(16_000)
+    private static let relapseWindow: TimeSpan = .milliseconds(60_000)
+
+    var holdsLease: Bool { endsAt != nil }
+
+    /// Decides on a read lease from the follower's reply to the heartbeat of `sentAt`. Lateness is measured between two send times on the
+    /// leader, so network distance does not count.
+    mutating func decideOnLease(acknowledged: Slot, last: Slot, sentAt: Instant, _ settings: Settings, at now: Instant) -> Verdict {
+        let isOwed = acknowledged < sample?.slot ?? .none
+        let age = sample.map { sentAt - $0.takenAt } ?? .zero
+        let isLate = isOwed && age > settings.lease / 3
+        if holdsLease {
+            startTimingAcknowledgement(last, acknowledged: acknowledged, at: now)
+            return isLate ? .refuse : .grant
+        }
+        guard sample != nil else {
+            if backOff == .zero, acknowledged == last { return .grant }
+            return now >= retriesAt ? .needsTrialEntry : .refuse
+        }
+        guard !isLate, age <= settings.lease else {
+            sample = nil
+            retriesAt = now + Self.backOffMin
+            return .refuse
+        }
+        return isOwed ? .refuse : .grant
+    }
+
+    /// Starts timing the follower's acknowledgement of `slot`, unless an earlier slot is still being timed. For a follower without a lease,
+    /// this begins a trial.
+    mutating func startTimingAcknowledgement(_ slot: Slot, acknowledged: Slot, at now: Instant) {
+        if acknowledged >= sample?.slot ?? .none { sample = acknowledged < slot ? Sample(slot: slot, takenAt: now) : nil }
+    }
+
+    mutating func grant(until end: Instant, horizon: Slot) {
+        if endsAt == nil { requiredSlotForLease = horizon }
+        endsAt = max(endsAt ?? end, end)
+    }
+
+    mutating func endExpiredLease(hasHeldUpWrites: Bool, at now: Instant) {
+        endsAt = nil
+        sample = nil
+        guard hasHeldUpWrites else { return }
+        backOff = now - retriesAt > Self.relapseWindow ? Self.backOffMin : min(max(backOff * 2, Self.backOffMin), Self.backOffMax)
+        retriesAt = now + backOff
+    }
+}

@@ -1,0 +1,51 @@
+/// Chooses the duration (span) of the lease that a leader asks for, and remembers what each heartbeat asked for
+/// (docs/internals/leases.md, "The span"). A short lease shortens the failover after a crash. If it lapses, reads ask a quorum.
+struct LeaseDurations: Hashable, Sendable {
+    private struct Period: Hashable, Sendable {
+        let start: Instant
+        let span: TimeSpan
+    }
+
+    /// The time without a lapse after which the span is halved again.
+    private static let decayTime = TimeSpan.milliseconds(10_000)
+    private static let backoffFactorMax: Int64 = 4
+
+    /// The periods in which all heartbeats asked for the same span. Ascending.
+    private var periods: [Period] = []
+    /// The longest recent round trip to a quorum. Nil before the first.
+    private var roundTrip: TimeSpan?
+    private var backoffFactor: Int64 = 1
+    private var lapsedAt = Instant.zero
+
+    /// The shortest span that lasts until the next heartbeat is answered.
+    func shortestSufficientDuration(interval: TimeSpan, _ settings: Settings) -> TimeSpan {
+        roundTrip.map { min((interval + settings.leaseMargin + $0 * 3 / 2) * backoffFactor, settings.lease) } ?? settings.lease
+    }
+
+    /// The span granted by a reply to the heartbeats sent at `sentAt`. Zero if they are so old that the lease has expired anyway.
+    func span(askedAt sentAt: Instant) -> TimeSpan { periods.last { $0.start <= sentAt }?.span ?? .zero }
+
+    /// Returns the span that heartbeats have to ask for now. A reply echoes only the send time, so all heartbeats with the same send time
+    /// must ask for the same span.
+    mutating func recordRequestedDuration(for span: TimeSpan, at now: Instant, lastAskedAt: Instant, _ settings: Settings) -> TimeSpan {
+        if let last = periods.last, last.span == span || now <= lastAskedAt { return last.span }
+        while periods.count > 1, periods[1].start + settings.lease <= now { periods.removeFirst() }
+        periods.append(Period(start: now, span: span))
+        return span
+    }
+
+    mutating func recordRenewal(after time: TimeSpan, at now: Instant, _ settings: Settings) {
+        guard settings.leaseMargin < settings.lease else { return }
+        roundTrip = max(min(time, settings.lease), (roundTrip ?? .zero) * 7 / 8)
+        guard backoffFactor > 1, now - lapsedAt >= Self.decayTime else { return }
+        backoffFactor /= 2
+        lapsedAt = now
+    }
+
+    /// Records that a read found the lease expired since `end`. Each lapse doubles the span once.
+    mutating func recordLapse(at end: Instant) {
+        guard roundTrip != nil, end > lapsedAt else { return }
+        backoffFactor = min(backoffFactor * 2, Self.backoffFactorMax)
+        lapsedAt = end
+    }
+}

@@ -1,0 +1,168 @@
+package import DecreeCommands
+package import DecreeRows
+
+/// The outcomes that a session keeps for retries. It keeps each one until the client has its answer.
+///
+/// Sequences ascend, and the lowest ones are dropped first. So the outcomes are stored in an array, indexed by their distance from `base`.
+/// The few commands that thousands of later ones have overtaken are listed separately, so that they don't hold `base` back.
+package struct SessionOutcomeCache: Sendable {
+    private struct OvertakenCommand: Hashable {
+        let sequence: UInt64
+        var outcome: Outcome?
+    }
+
+    /// The client has its answers to all sequences below this one, except for the overtaken ones.
+    package private(set) var base: UInt64
+    /// The unanswered sequences below `base`, ascending.
+    private var overtaken: [OvertakenCommand] = []
+    /// The outcome of sequence `base + i` is at index `firstUsedCellIndex + i`. The cells before `firstUsedCellIndex` are unused.
+    private var cells: [Outcome?] = []
+    private var firstUsedCellIndex = 0
+    /// The sum of the outcomes' `byteCount`.
+    package private(set) var byteCount = 0
+
+    /// Unused cells are removed when there are more of them than this, and more than cells in use.
+    private static let unusedCellsMax = 64
+
+    package init(base: UInt64) { self.base = base }
+
+    /// The number of cells from `base` on. The last of them always has an outcome.
+    package var width: Int { cells.count - firstUsedCellIndex }
+
+    /// Nil for a sequence without an outcome.
+    package subscript(_ sequence: UInt64) -> Outcome? {
+        guard sequence >= base else { return indexOfOvertaken(sequence).flatMap { overtaken[$0].outcome } }
+        return sequence - base < UInt64(width) ? cells[firstUsedCellIndex + Int(sequence - base)] : nil
+    }
+
+    /// The lowest sequence that the client may still wait for.
+    var lowestUnanswered: UInt64 { overtaken.first?.sequence ?? base }
+
+    /// Whether the client has its answer to this sequence, or has given up on it.
+    func hasForgotten(_ sequence: UInt64) -> Bool { sequence < base && indexOfOvertaken(sequence) == nil }
+
+    /// Whether a command with this sequence has yet to be applied.
+    package func isUnapplied(_ sequence: UInt64) -> Bool { !hasForgotten(sequence) && self[sequence] == nil }
+
+    private func indexOfOvertaken(_ sequence: UInt64) -> Int? {
+        guard !overtaken.isEmpty else { return nil }
+        let index = overtaken.partitioningIndex { $0.sequence >= sequence }
+        return index < overtaken.count && overtaken[index].sequence == sequence ? index : nil
+    }
+
+    /// Stores an outcome. Requires that the session `isUnapplied` this sequence. The caller must limit its distance from `base`.
+    package mutating func keep(_ outcome: Outcome, for sequence: UInt64) {
+        precondition(self[sequence] == nil, "a sequence keeps one outcome")
+        byteCount += outcome.byteCount
+        if sequence < base, let index = indexOfOvertaken(sequence) { return overtaken[index].outcome = outcome }
+        let index = Int(sequence - base)
+        while width <= index { cells.append(nil) }
+        cells[firstUsedCellIndex + index] = outcome
+    }
+
+    /// Drops all outcomes below `sequence`, except those of `unanswered`, which must be sorted. A dropped sequence never comes back.
+    mutating func forget(below sequence: UInt64, except unanswered: [UInt64]) {
+        var staying: [OvertakenCommand] = unanswered.filter { $0 < sequence && !hasForgotten($0) }.map {
+            OvertakenCommand(sequence: $0, outcome: self[$0])
+        }
+        forget(below: sequence)
+        for case let outcome? in staying.map(\.outcome) { byteCount += outcome.byteCount }
+        staying += overtaken
+        overtaken = staying
+    }
+
+    /// Forgets all outcomes below `sequence`. `base` never moves back.
+    package mutating func forget(below sequence: UInt64) {
+        if !overtaken.isEmpty, overtaken[0].sequence < sequence {
+            let count = overtaken.partitioningIndex { $0.sequence >= sequence }
+            for case let outcome? in overtaken[..<count].map(\.outcome) { byteCount -= outcome.byteCount }
+            overtaken.removeFirst(count)
+        }
+        guard sequence > base else { return }
+        let count = Int(min(sequence - base, UInt64(width)))
+        for index in firstUsedCellIndex..<firstUsedCellIndex + count {
+            if let outcome = cells[index] { byteCount -= outcome.byteCount }
+            cells[index] = nil
+        }
+        firstUsedCellIndex += count
+        base = sequence
+        if firstUsedCellIndex == cells.count {
+            cells.removeAll(keepingCapacity: true)
+            firstUsedCellIndex = 0
+        } else if firstUsedCellIndex > Self.unusedCellsMax, firstUsedCellIndex > width {
+            cells.removeFirst(firstUsedCellIndex)
+            firstUsedCellIndex = 0
+        }
+    }
+}
+
+/// Two values are equal if they keep the same outcomes, whatever their `firstUsedCellIndex`.
+extension SessionOutcomeCache: Hashable {
+    package static func == (left: SessionOutcomeCache, right: SessionOutcomeCache) -> Bool {
+        left.base == right.base && left.overtaken == right.overtaken
+            && left.cells[left.firstUsedCellIndex...] == right.cells[right.firstUsedCellIndex...]
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(base)
+        hasher.combine(cells[firstUsedCellIndex...])
+    }
+}
+
+/// The byte form, as part of a session's record. It begins with the version (u8: 1) and the number of outcomes (varint). Then, for each
+/// outcome in ascending order of sequence, come the number of sequences without an outcome before it (varint), and the outcome in its own
+/// form.
+///
+/// Version 2 needs feature level 7, and is only for a session with overtaken commands. Their list follows the version: for each the
+/// sequence (u64) and its optional outcome.
+extension SessionOutcomeCache {
+    private static let version: UInt8 = 1
+    private static let overtakenVersion: UInt8 = 2
+
+    package var bytes: [UInt8] {
+        var writer = ByteWriter(capacity: 16 + width * 4 + byteCount / 2)
+        writer.write(overtaken.isEmpty ? Self.version : Self.overtakenVersion)
+        if !overtaken.isEmpty {
+            writer.write(list: overtaken) { writer, command in
+                writer.write(command.sequence)
+                writer.write(optional: command.outcome?.bytes)
+            }
+        }
+        writer.writeVarint(UInt64(cells[firstUsedCellIndex...].count { $0 != nil }))
+        var gap: UInt64 = 0
+        for cell in cells[firstUsedCellIndex...] {
+            guard let outcome = cell else {
+                gap += 1
+                continue
+            }
+            writer.writeVarint(gap)
+            outcome.write(to: &writer)
+            gap = 0
+        }
+        return writer.bytes
+    }
+
+    /// Decodes the outcomes. Throws if `width` would exceed `widthMax`.
+    package init(base: UInt64, bytes: [UInt8], widthMax: Int) throws(CodingError) {
+        self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in
+            var kept = SessionOutcomeCache(base: base)
+            let version = try reader.read(UInt8.self)
+            guard version == Self.version || version == Self.overtakenVersion else { throw .unknownVersion(version) }
+            for _ in 0..<(version == Self.version ? 0 : try reader.readCount()) {
+                let sequence = try reader.read(UInt64.self)
+                guard sequence < base, sequence > kept.overtaken.last?.sequence ?? 0 else { throw .malformed("a kept sequence") }
+                kept.overtaken.append(OvertakenCommand(sequence: sequence))
+                if let bytes = try reader.readOptional() { kept.keep(try Outcome(bytes: bytes), for: sequence) }
+            }
+            let count = try reader.readCount()
+            for _ in 0..<count {
+                let gap = try reader.readVarint()
+                guard gap < UInt64(widthMax), Int(gap) < widthMax - kept.width else { throw .malformed("a kept sequence") }
+                let (sequence, overflows) = base.addingReportingOverflow(UInt64(kept.width) + gap)
+                guard !overflows else { throw .malformed("a kept sequence") }
+                kept.keep(try Outcome(from: &reader), for: sequence)
+            }
+            return kept
+        }
+    }
+}

@@ -1,0 +1,167 @@
+import DecreeCSQLite
+import Glibc
+
+/// Lets SQLite read a database whose pages come from a closure. SQLite then opens none of its files: it takes no locks, trusts no `-shm`,
+/// and can't checkpoint. What it writes stays in memory.
+package final class VirtualDatabase {
+    /// Returns the page with this number, counted from 1.
+    package typealias Source = (Int) throws(StorageError) -> [UInt8]
+
+    /// The file's `pMethods` points to this struct, so `methods` must come first.
+    private struct MethodTable {
+        var methods: sqlite3_io_methods
+        let database: VirtualDatabase
+    }
+
+    private static let pageBytes: Int = LogLayout.pageBytes
+    /// The offsets of the header's write and read versions. If they are 2, SQLite looks for a `-wal`, whose commits the source already has.
+    private static let formatVersionOffsets: [Int] = [18, 19]
+    private static let uriParameter: String = "decree_pages"
+
+    private let source: Source
+    private var byteCount: Int
+    private var writtenPages: [Int: [UInt8]] = [:]
+    /// The source's first error. SQLite may report it as damage, or ignore it.
+    private var failure: StorageError?
+
+    private init(pageCount: Int, _ source: @escaping Source) {
+        byteCount = pageCount * Self.pageBytes
+        self.source = source
+    }
+
+    /// Runs `body` on a database with the pages of `source`. `path` only names it in errors. An error from `source` overrides any result.
+    package static func withConnection<Value>(
+        path: String, pageCount: Int, source: @escaping Source, _ body: (borrowing Connection) throws(StorageError) -> Value
+    ) throws(StorageError) -> Value {
+        let database = VirtualDatabase(pageCount: pageCount, source)
+        let query = "\(uriParameter)=\(Int(bitPattern: Unmanaged.passUnretained(database).toOpaque()))"
+        let result = Result { () throws(StorageError) in
+            try body(Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfsName, query: query))
+        }
+        if let failure = database.failure { throw failure }
+        return try result.get()
+    }
+
+    // MARK: The file
+
+    private func page(_ number: Int) throws(StorageError) -> [UInt8] {
+        if let written = writtenPages[number] { return written }
+        var bytes = try source(number)
+        for offset in Self.formatVersionOffsets where number == 1 && bytes[offset] == 2 { bytes[offset] = 1 }
+        return bytes
+    }
+
+    /// Calls `body` with each page that the bytes at `offset` touch, their range within that page, and their range among the `count` bytes.
+    private func forEachPage(at offset: Int, count: Int, _ body: (Int, Range<Int>, Range<Int>) throws(StorageError) -> Void) -> Int32 {
+        var done = 0
+        while done < count {
+            let (index, start) = (offset + done).quotientAndRemainder(dividingBy: Self.pageBytes)
+            let length = min(count - done, Self.pageBytes - start)
+            do { try body(index + 1, start..<start + length, done..<done + length) } catch {
+                failure = failure ?? error
+                return SQLITE_IOERR
+            }
+            done += length
+        }
+        return SQLITE_OK
+    }
+
+    private func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
+        let count = max(0, min(bytes.count, byteCount - offset))
+        UnsafeMutableRawBufferPointer(rebasing: bytes[count...]).initializeMemory(as: UInt8.self, repeating: 0)
+        let code = forEachPage(at: offset, count: count) { (number, inPage, inBytes) throws(StorageError) in
+            try page(number)[inPage].withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: bytes[inBytes]).copyMemory(from: $0) }
+        }
+        return code == SQLITE_OK && count < bytes.count ? SQLiteError.shortRead : code
+    }
+
+    private func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
+        byteCount = max(byteCount, offset + bytes.count)
+        return forEachPage(at: offset, count: bytes.count) { (number, inPage, inBytes) throws(StorageError) in
+            var changed = try page(number)
+            changed.replaceSubrange(inPage, with: bytes[inBytes])
+            writtenPages[number] = changed
+        }
+    }
+
+    // MARK: The virtual file system
+
+    private static var baseVFS: UnsafeMutablePointer<sqlite3_vfs>? { sqlite3_vfs_find("unix") }
+
+    /// Registers the VFS on first use, and gives its name. If the registration fails, SQLite refuses to open with that name.
+    private static let vfsName: String = {
+        let name = "private-pages"
+        _ = SQLiteLibrary.initializeOnce
+        guard let baseVFS else { return name }
+        let table: UnsafeMutablePointer<sqlite3_vfs> = .allocate(capacity: 1)
+        table.initialize(to: baseVFS.pointee)
+        table.pointee.zName = UnsafePointer(strdup(name))
+        table.pointee.xOpen = { VirtualDatabase.open($1, $2, flags: $3, outFlags: $4) }
+        table.pointee.xDelete = { _, _, _ in SQLITE_OK }
+        table.pointee.xAccess = { _, _, _, exists in
+            exists?.pointee = 0
+            return SQLITE_OK
+        }
+        table.pointee.xFullPathname = { _, path, capacity, full in
+            guard let path, let full, strlen(path) < capacity else { return SQLITE_CANTOPEN }
+            strcpy(full, path)
+            return SQLITE_OK
+        }
+        sqlite3_vfs_register(table, 0)
+        return name
+    }()
+
+    private static func open(
+        _ path: UnsafePointer<CChar>?, _ file: UnsafeMutablePointer<sqlite3_file>?, flags: Int32, outFlags: UnsafeMutablePointer<Int32>?
+    ) -> Int32 {
+        guard let baseVFS, let file else { return SQLITE_CANTOPEN }
+        // A journal becomes a temporary file without a name.
+        guard flags & SQLITE_OPEN_MAIN_DB != 0 else {
+            let temporary = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_DELETEONCLOSE | SQLITE_OPEN_TEMP_JOURNAL
+            return baseVFS.pointee.xOpen(baseVFS, nil, file, temporary | SQLITE_OPEN_EXCLUSIVE, outFlags)
+        }
+        guard let address = UnsafeRawPointer(bitPattern: Int(sqlite3_uri_int64(path, uriParameter, 0))) else { return SQLITE_CANTOPEN }
+        let table: UnsafeMutablePointer<MethodTable> = .allocate(capacity: 1)
+        table.initialize(to: MethodTable(methods: methods, database: Unmanaged.fromOpaque(address).takeUnretainedValue()))
+        file.pointee.pMethods = UnsafeRawPointer(table).assumingMemoryBound(to: sqlite3_io_methods.self)
+        outFlags?.pointee = flags
+        return SQLITE_OK
+    }
+
+    private static func table(of file: UnsafeMutablePointer<sqlite3_file>?) -> UnsafeMutablePointer<MethodTable> {
+        guard let methods = file?.pointee.pMethods else { preconditionFailure("SQLite calls the methods of open files only") }
+        return UnsafeMutableRawPointer(mutating: methods).assumingMemoryBound(to: MethodTable.self)
+    }
+
+    private static func of(_ file: UnsafeMutablePointer<sqlite3_file>?) -> VirtualDatabase { table(of: file).pointee.database }
+
+    private static var methods: sqlite3_io_methods {
+        var methods = sqlite3_io_methods()
+        methods.iVersion = 1
+        methods.xRead = { VirtualDatabase.of($0).read(into: UnsafeMutableRawBufferPointer(start: $1, count: Int($2)), at: Int($3)) }
+        methods.xWrite = { VirtualDatabase.of($0).write(UnsafeRawBufferPointer(start: $1, count: Int($2)), at: Int($3)) }
+        methods.xTruncate = { file, size in
+            VirtualDatabase.of(file).byteCount = Int(size)
+            return SQLITE_OK
+        }
+        methods.xFileSize = { file, size in
+            size?.pointee = Int64(VirtualDatabase.of(file).byteCount)
+            return SQLITE_OK
+        }
+        methods.xCheckReservedLock = { _, isReserved in
+            isReserved?.pointee = 0
+            return SQLITE_OK
+        }
+        methods.xClose = { file in
+            VirtualDatabase.table(of: file).deinitialize(count: 1).deallocate()
+            return SQLITE_OK
+        }
+        methods.xSync = { _, _ in SQLITE_OK }
+        methods.xLock = { _, _ in SQLITE_OK }
+        methods.xUnlock = { _, _ in SQLITE_OK }
+        methods.xFileControl = { _, _, _ in SQLITE_NOTFOUND }
+        methods.xSectorSize = { _ in 512 }
+        methods.xDeviceCharacteristics = { _ in SQLITE_IOCAP_POWERSAFE_OVERWRITE }
+        return methods
+    }
+}

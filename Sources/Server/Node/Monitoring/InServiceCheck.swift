@@ -1,0 +1,78 @@
+package import DecreeStatus
+
+/// Decides `/in-service`. An orchestrator uses this one answer for two questions: whether to send clients to this node, and whether it may
+/// stop the next node.
+///
+/// A problem that all nodes share must not fail the check, or no node would get clients. So a lost shard does not count. For the same
+/// reason, a replica must catch up only after a start or a partition: overload, a split or a membership change can make all nodes lag.
+package struct InServiceCheck {
+    /// How long a node waits for peers and leaders, which may be down for good. Kubernetes caches a pod's former address for 30 s.
+    private static let peerWaitSeconds: Int64 = 60
+    /// A table that is at most this stale counts as caught up. The `staleness` setting is not used, since it may be hours.
+    private static let stalenessMaxMilliseconds: Int64 = 5000
+
+    /// The peers that this node has not yet connected to over TCP. Nil before the first check. Nodes that are added later do not count.
+    private var awaitedPeers: [String]?
+    /// The groups whose replicas have yet to catch up. Nil means all.
+    private var awaitedGroups: Set<String>?
+    /// The uptime at which each group was last seen to work.
+    private var lastWorkingUptimeByGroup: [String: Int64] = [:]
+
+    package init() {}
+
+    /// Why the node is out of service. Empty if it is in service.
+    package mutating func blockers(_ status: StatusDocument, _ gaps: Readiness.Failures) -> [String] {
+        let groups = status.shards + [status.map?.replica].compactMap(\.self)
+        // Also require a known leader, since test reads miss the map and shards whose keys are elsewhere. Non-members never know one.
+        let working = Set<String>(groups.filter { $0.leader != nil || $0.role == "stranger" }.map(\.name))
+            .subtracting(gaps.shards.map(\.name))
+        for name in working { lastWorkingUptimeByGroup[name] = status.uptimeSeconds }
+        let connected = status.peers.filter(\.hasTwoWayTCP).map(\.node)
+        awaitedPeers = (awaitedPeers ?? status.peers.map(\.node)).filter { !connected.contains($0) }
+
+        let isInMinority = 2 * (connected.count + 1) < status.peers.count + 1
+        let isCutOff = !gaps.shards.isEmpty && (isInMinority || gaps.shards.count == status.shards.count)
+        if isCutOff || gaps.awaitsUsers {
+            awaitedGroups = nil
+            return gaps.lines
+        }
+
+        var blockers: [String] = []
+        // Wait for the map, since the node's own cluster file may omit replicas that the cluster counts on.
+        if let map = status.map, map.epoch == 0 { blockers.append(map.difference ?? "this node does not have the map yet") }
+        // Wait for connections to all peers. Otherwise, if another node stopped now, the remaining two might not reach each other.
+        for peer in awaitedPeers ?? [] where status.uptimeSeconds < Self.peerWaitSeconds {
+            blockers.append("waits for connections with \(peer), for at most \(Self.peerWaitSeconds) s after the start")
+        }
+        var behind: Set<String> = []
+        for group in groups where awaitedGroups?.contains(group.name) != false || group.olderCopy != nil {
+            guard let unreadinessReason = Self.unreadinessReason(of: group, status) else { continue }
+            behind.insert(group.name)
+            // During an election, which every membership change causes, a group briefly looks lost. A missing vote must still block then.
+            let mayWork = status.uptimeSeconds - lastWorkingUptimeByGroup[group.name, default: 0] < Self.peerWaitSeconds
+            let votesInUnreachableShard = gaps.shards.contains { $0.name == group.name } && Self.isFullVoter(group, status)
+            if mayWork, !votesInUnreachableShard { blockers.append("\(group.name): \(unreadinessReason)") }
+        }
+        if blockers.isEmpty { awaitedGroups = behind }
+        return blockers
+    }
+
+    /// Why the group can't rely on this node's replica yet. Nil if it can, or if the cluster file places no replica here.
+    private static func unreadinessReason(of group: StatusDocument.Shard, _ status: StatusDocument) -> String? {
+        guard group.nodes?.contains(status.node) ?? group.hasReplica else { return nil }
+        guard group.hasReplica || group.isCheckingTable == true else { return "this node lacks its replica: decree status says what to do" }
+        // A witness has no table, so it can't be stale.
+        let isFollowingWitness = group.isWitness == true && group.leader != nil && group.fetching == nil
+        if !isFollowingWitness, let suspicionReason = Readiness.suspicionReason(group, status, ageMax: stalenessMaxMilliseconds) {
+            return suspicionReason
+        }
+        return isFullVoter(group, status) ? nil : "this replica does not vote yet, or a change of members is under way"
+    }
+
+    /// Whether this node's replica votes on all open slots, and would after a restart.
+    private static func isFullVoter(_ group: StatusDocument.Shard, _ status: StatusDocument) -> Bool {
+        guard group.role != "stranger", group.isConfigurationPending != true, group.isConfigurationStored != false else { return false }
+        // Compare incarnations. `voters` has only names, so it still lists a node that has lost its voting replica.
+        return group.members?.contains { $0.isVoter && $0.node == status.node && $0.incarnation == group.incarnation } == true
+    }
+}

@@ -1,0 +1,87 @@
+import DecreeStorage
+import Foundation
+import Logging
+import Synchronization
+
+/// Tracks the replicas that are closed until their files are checked or rebuilt, or closed for good. They reopen in the background, report
+/// their progress, and are interrupted when the node stops. Replicas are keyed by their ordinals in `NodeGroups`.
+final class ClosedReplicas: Sendable {
+    private struct Check {
+        /// The path of the replica's table when it was closed.
+        let path: String?
+        /// The reopening's progress, or what blocks it.
+        var progress: String?
+        var hasRepaired = false
+        var loggedAt: ContinuousClock.Instant?
+        /// Set if the replica can't be repaired, and stays closed.
+        var stopReason: String?
+    }
+
+    /// Files up to this size are checked and repaired during startup, which takes half a second.
+    private static let startupCheckBytesMax = 16 << 20
+    private static let logInterval = Duration.seconds(5)
+    /// Each check takes a core, and a cache of 32 MiB.
+    private static let concurrentChecksMax = 4
+
+    private let checks = Mutex<[Int: Check]>([:])
+    private let reopeningQueue = OperationQueue()
+    private let isStoppingFlag = Atomic(false)
+
+    init() {
+        reopeningQueue.maxConcurrentOperationCount = min(max(ProcessInfo.processInfo.activeProcessorCount / 2, 1), Self.concurrentChecksMax)
+    }
+
+    var ordinals: [Int] { checks.withLock { $0.keys.sorted() } }
+    var isStopping: Bool { isStoppingFlag.load(ordering: .relaxed) }
+
+    /// Describes the progress of the replica's check. Nil until the check has begun.
+    func progress(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.progress } }
+
+    func add(_ ordinal: Int, table path: String?) { checks.withLock { $0[ordinal] = Check(path: path) } }
+
+    func recordStop(of ordinal: Int, because reason: String) { checks.withLock { $0[ordinal] = Check(path: nil, stopReason: reason) } }
+
+    func stopReason(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.stopReason } }
+
+    func recordBlocker(of ordinal: Int, _ cause: String) { checks.withLock { $0[ordinal]?.progress = "it waits, since \(cause)" } }
+
+    /// Whether reopening rebuilt the replica's table or ledger.
+    func hasRebuilt(_ ordinal: Int, nowUsing table: String) -> Bool {
+        checks.withLock { $0[ordinal]?.path != table || $0[ordinal]?.hasRepaired == true }
+    }
+
+    /// Records that the replica is open again, or gone.
+    func remove(_ ordinal: Int) { checks.withLock { $0[ordinal] = nil } }
+
+    /// Returns the integrity check handler for startup. It declines a long check or repair, and records the replica to be opened later.
+    func startupCheckHandler(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
+        { [self] progress in
+            if progress.tableBytes <= Self.startupCheckBytesMax { return true }
+            add(ordinal, table: progress.tablePath)
+            return false
+        }
+    }
+
+    func progressHandler(of ordinal: Int, log: Logger) -> StorageEnvironment.IntegrityCheckHandler {
+        { [self] progress in
+            let now = ContinuousClock.now
+            let isLogged = checks.withLock { checks in
+                checks[ordinal]?.progress = progress.description
+                if progress.step == .repair { checks[ordinal]?.hasRepaired = true }
+                if let last = checks[ordinal]?.loggedAt, now - last < Self.logInterval { return false }
+                checks[ordinal]?.loggedAt = now
+                return true
+            }
+            if isLogged { log.notice("checks \(progress.tablePath) before it serves: \(progress)") }
+            return !isStopping
+        }
+    }
+
+    /// Runs `opening` on a background thread, unless the node stops first.
+    func enqueue(_ opening: @escaping @Sendable () -> Void) { reopeningQueue.addOperation { [self] in if !isStopping { opening() } } }
+
+    /// Interrupts the running checks. The next start runs the unfinished ones again.
+    func interrupt() { isStoppingFlag.store(true, ordering: .relaxed) }
+
+    func waitForReopenings() { reopeningQueue.waitUntilAllOperationsAreFinished() }
+}

@@ -1,0 +1,39 @@
+import NIOCore
+
+/// Ends the iterations of all shards on one loop together. A peer then gets the messages of all shards in one batch, and the ledger threads
+/// are woken only after the loop has done all its own work. Confined to the event loop.
+final class IterationEndBatcher {
+    private let eventLoop: NIOIsolatedEventLoop
+    private var pendingShards = CircularBuffer<LoopTiming>()
+    private var followUps = CircularBuffer<() -> Void>()
+    private var isScheduled: Bool = false
+    private var isRunning: Bool = false
+
+    init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }
+
+    func add(_ timing: LoopTiming) {
+        pendingShards.append(timing)
+        schedule()
+    }
+
+    /// Runs `work` at the end of this round, or of the next one if none is running.
+    func runAtEndOfRound(_ work: @escaping () -> Void) {
+        followUps.append(work)
+        if !isRunning { schedule() }
+    }
+
+    private func schedule() {
+        guard !isScheduled else { return }
+        isScheduled = true
+        eventLoop.execute { [self] in run() }
+    }
+
+    private func run() {
+        isScheduled = false
+        isRunning = true
+        // Fix the count first, so that a shard that is added during this loop waits for the next round.
+        for _ in 0..<pendingShards.count { pendingShards.removeFirst().finishIteration() }
+        isRunning = false
+        while let work = followUps.popFirst() { work() }
+    }
+}

@@ -1,0 +1,116 @@
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+
+/// The split and merge steps in one shard's log that depend on a step in the other shard (docs/internals/backups.md, "Going back").
+///
+/// A step may appear in the log several times, and only applying the log tells which entry took effect. So a step's first entry is taken to
+/// depend on the last entry of the step before it.
+struct KeyMoveLog {
+    private typealias Attempts = [UInt64: ClosedRange<UInt64>]
+
+    /// The shard's key transfers before the log's first entry.
+    private let initialTransfers: KeyTransfers
+    private var handOvers: [KeyTransfer.Link: Attempts] = [:]
+    private var opens: [KeyTransfer.Link: Attempts] = [:]
+    /// For each attempt, the `sourceSlotCount` of its first `open`: the slot of the handover, plus the source's own `sourceSlotCount` at that slot.
+    private var slotsBeforeOfOpens: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
+    /// For each attempt, the highest `sourceSlotCount` that a handover in this log may have sent to the receiver.
+    private var slotsBeforeOfHandOvers: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
+    /// An upper bound on the shard's own `sourceSlotCount`, as of the entries scanned so far. It also counts entries that were refused.
+    private var ownSlotsBeforeMax: UInt64
+    /// The first deletion of rows that have moved, and the newest attempt that had been handed over by then.
+    private var removals: [KeyTransfer.Link: (slot: UInt64, attempt: UInt64)] = [:]
+
+    init(_ log: BackupLog, before: KeyTransfers) throws(StorageError) {
+        self.initialTransfers = before
+        ownSlotsBeforeMax = before.sourceSlotCount
+        try log.forEachEntryBatch(through: log.lastSlot) { entries in
+            for row in entries {
+                guard case .command(let bytes) = row.entry.content, SessionCommand.isTransfer(bytes),
+                    case .transfer(let command)? = try? SessionCommand(bytes: bytes).mutation
+                else { continue }
+                recordStep(command, at: row.slot.rawValue)
+            }
+        }
+    }
+
+    private mutating func recordStep(_ command: TransferCommand, at slot: UInt64) {
+        let link = command.link
+        switch command.step {
+        case .handOver(_, let attempt):
+            handOvers[link, default: [:]][attempt] = (handOvers[link]?[attempt]?.lowerBound ?? slot)...slot
+            slotsBeforeOfHandOvers[link, default: [:]][attempt] = slot &+ ownSlotsBeforeMax
+        case .open(let attempt, _, let sourceSlotCount, _):
+            opens[link, default: [:]][attempt] = (opens[link]?[attempt]?.lowerBound ?? slot)...slot
+            slotsBeforeOfOpens[link, default: [:]][attempt] = slotsBeforeOfOpens[link]?[attempt] ?? sourceSlotCount
+            ownSlotsBeforeMax = max(ownSlotsBeforeMax, sourceSlotCount)
+        case .restoreRanges(let transfers): ownSlotsBeforeMax = max(ownSlotsBeforeMax, transfers.sourceSlotCount)
+        case .remove: removals[link] = removals[link] ?? (slot, handOvers[link]?.keys.max() ?? 0)
+        default: break
+        }
+    }
+
+    /// Returns the slot of the attempt's last handover. Nil if the log ends before the handover that the receiver's `open`, with this
+    /// `sourceSlotCount`, followed. Such a log may still have handovers that were refused because keys were locked.
+    private func lastHandOver(_ link: KeyTransfer.Link, attempt: UInt64, reaching sourceSlotCount: UInt64) -> UInt64? {
+        slotsBeforeOfHandOvers[link]?[attempt] ?? 0 >= sourceSlotCount ? handOvers[link]?[attempt]?.upperBound : nil
+    }
+
+    /// Whether the shard has handed over all its keys in a merge.
+    var hasMerged: Bool {
+        initialTransfers.merge?.stage ?? .copying >= .handedOver
+            || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
+    }
+
+    /// Whether the shard serves the keys that arrive over `link` by `slot`. Only the last attempt can have opened.
+    func hasOpened(_ link: KeyTransfer.Link, by slot: UInt64) -> Bool {
+        initialTransfers[link]?.hasArrived == true || opens[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
+    }
+
+    /// The dependencies between the logs' steps. A shard without a log imposes none. With `sourcesMayLag`, neither does a source whose log
+    /// ends before its handover.
+    static func steps(_ logs: [String: KeyMoveLog], of cluster: ClusterDescription, sourcesMayLag: Bool) -> [MoveDependency] {
+        (cluster.shards + cluster.removedShards).flatMap { shard -> [MoveDependency] in
+            let source = shard.source.flatMap { cluster.history[$0] }
+            let target = cluster.history.target(of: shard)
+            let split: [MoveDependency]? = source.map {
+                steps(from: ($0.name, .split(to: shard.id.rawValue)), to: (shard.name, .first), logs, sourcesMayLag)
+            }
+            let merge: [MoveDependency]? = target.map {
+                steps(from: (shard.name, .mergeInto($0.id.rawValue)), to: ($0.name, .mergeFrom(shard.id.rawValue)), logs, sourcesMayLag)
+            }
+            return (split ?? []) + (merge ?? [])
+        }
+    }
+
+    private static func steps(
+        from source: (name: String, link: KeyTransfer.Link), to receiver: (name: String, link: KeyTransfer.Link),
+        _ logs: [String: KeyMoveLog],
+        _ sourceMayLag: Bool
+    ) -> [MoveDependency] {
+        guard let giving = logs[source.name], let taking = logs[receiver.name] else { return [] }
+        let given = giving.initialTransfers[source.link]
+        let opens = taking.opens[receiver.link] ?? [:]
+        var steps: [MoveDependency] = opens.compactMap { attempt, slots in
+            guard given?.stage ?? .copying < .handedOver, given?.attempt ?? 0 <= attempt,
+                given?.attempt != attempt || given?.hasLeft != true
+            else { return nil }
+            let sourceSlotCount = taking.slotsBeforeOfOpens[receiver.link]?[attempt] ?? 0
+            let handOver = giving.lastHandOver(source.link, attempt: attempt, reaching: sourceSlotCount) ?? .max
+            guard handOver != .max || !sourceMayLag else { return nil }
+            return MoveDependency(
+                own: PreparedSlot(shard: receiver.name, slot: slots.lowerBound), needs: PreparedSlot(shard: source.name, slot: handOver))
+        }
+        if let removal = giving.removals[source.link], taking.initialTransfers[receiver.link]?.hasArrived != true {
+            let open = opens.filter { $0.key >= removal.attempt }.values.map(\.upperBound).max() ?? .max
+            steps.append(
+                MoveDependency(
+                    own: PreparedSlot(shard: source.name, slot: removal.slot), needs: PreparedSlot(shard: receiver.name, slot: open)))
+        }
+        return steps
+    }
+}

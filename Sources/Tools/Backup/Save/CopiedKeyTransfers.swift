@@ -1,0 +1,47 @@
+package import DecreePaxos
+package import DecreeShardState
+
+/// The splits and merges recorded in one backup's files. The files are copied at different times, so keys may have moved in between.
+package struct CopiedKeyTransfers {
+    private let transfers: [ShardID: KeyTransfers]
+
+    package init(_ transfers: [ShardID: KeyTransfers]) { self.transfers = transfers }
+
+    /// False if two files would serve the same keys, or none would, or if a receiver would refuse its source's next attempts.
+    package var areConsistent: Bool {
+        transfers.allSatisfy { id, own in
+            guard own.all.allSatisfy({ isConsistent(merge: $0, of: id) && isConsistent(withRemovedShard: $0) }) else { return false }
+            let outgoing = transfers.values.compactMap { $0[.split(to: id.rawValue)] }
+            let given = outgoing.contains { $0.stage > .copying }
+            guard let incoming = own.incoming, !incoming.isInitialRange else { return !given }
+            guard incoming.stage >= .handedOver else { return !given && outgoing.contains { $0.attempt >= incoming.attempt } }
+            // If no file shows the keys leaving, their source shard was removed. Then require only that no two files serve them.
+            return given || transfers.values.count { $0.serves(incoming.keys.lower) } <= 1
+        }
+    }
+
+    /// Whether exactly one file serves the keys of a transfer whose other shard has no file. True for any other transfer. Such a shard may
+    /// have been added, passed keys on and been removed between two copies.
+    private func isConsistent(withRemovedShard own: KeyTransfer) -> Bool {
+        switch own.link {
+        case .first: return true
+        case .split(let other), .mergeInto(let other), .mergeFrom(let other):
+            guard transfers[ShardID(rawValue: other)] == nil, own.hasLeft || own.hasArrived else { return true }
+            return transfers.values.count { $0.incoming != nil && $0.serves(own.keys.lower) } == 1
+        }
+    }
+
+    /// Checks that both sides of a merge agree. True for any other transfer, and if the other shard was removed.
+    private func isConsistent(merge own: KeyTransfer, of id: ShardID) -> Bool {
+        switch own.link {
+        case .mergeInto(let target):
+            guard own.hasLeft, let other = transfers[ShardID(rawValue: target)] else { return true }
+            return other[.mergeFrom(id.rawValue)]?.hasArrived == true
+        case .mergeFrom(let source):
+            guard let other = transfers[ShardID(rawValue: source)] else { return true }
+            guard let given = other[.mergeInto(id.rawValue)] else { return false }
+            return own.hasArrived ? given.hasLeft : given.attempt >= own.attempt
+        case .first, .split: return true
+        }
+    }
+}

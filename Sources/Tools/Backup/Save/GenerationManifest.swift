@@ -1,0 +1,209 @@
+package import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+package import DecreeSQLite
+import DecreeStatus
+package import DecreeStorage
+import Foundation
+
+/// Describes one generation of a continuous backup: a snapshot of each shard, and the log that follows it. Fields are only ever added.
+///
+/// `follow.json` holds the manifest as of the first round, and `RoundFiles` as of each round.
+package struct GenerationManifest: Codable, Hashable, Sendable {
+    package struct Shard: Codable, Hashable, Sendable {
+        package var name: String
+        /// The genesis of the shard's group (`StatusDocument.Shard.genesis`).
+        var genesis: String?
+        /// The last slot in `NAME.sqlite`. It is 0, and there is no such file, for a shard that started during this generation.
+        package var slot: UInt64 = 0
+        var bytes: UInt64?
+        var hash: String?
+        /// The table's fingerprint, for checking its rows after the file has changed. Nil before release 0.6.0.
+        var seal: TableFingerprint?
+        /// The last valid slot of the log.
+        package var end: UInt64 = 0
+    }
+
+    package static let name: String = "follow.json"
+    /// The name that a generation's directory has while it is being deleted.
+    static let deletingFolderName: String = "deleted.part"
+
+    package var cluster: String
+    var version: String
+    /// The generation reaches every instant between these two, in milliseconds since 1970.
+    package var since: UInt64 = 0
+    package var until: UInt64 = 0
+    package var shards: [Shard] = []
+    /// The removed shards whose writes the backup has in full.
+    var removed: [String] = []
+    /// The round's number. Nil in a generation of release 0.3.0, whose logs are SQLite files, and whose rounds each replace `follow.json`.
+    var round: UInt64?
+    /// The text of `cluster.yaml`. In a copy of the directory that file may be older, and lack a split or a merge.
+    var clusterFile: String?
+    /// The version of `users.json`. Nil if the users are unknown.
+    var usersVersion: Int?
+    /// True if the cluster continued from older files, and so lacks the last writes of this generation.
+    var isAbandoned: Bool?
+
+    var ends: [String: UInt64] { Dictionary(shards.map { ($0.name, $0.end) }) { $1 } }
+
+    var isValid: Bool {
+        since <= until && until < Int64.max && round ?? 0 < Int64.max
+            && shards.allSatisfy { !$0.name.contains("/") && $0.slot <= $0.end && $0.end < Int64.max }
+    }
+
+    /// The shard whose log contains the command.
+    func shard(with command: CommandName) -> Shard? {
+        shards.first {
+            command.isInShard($0.name, shardCount: shards.count) && Slot($0.slot) < command.slot && command.slot <= Slot($0.end)
+        }
+    }
+
+    /// False if the point lies outside this generation, whatever its files contain.
+    func mayReach(_ point: RestorePoint) -> Bool {
+        switch point {
+        case .end: true
+        case .until(let time): since...until ~= time
+        case .before(let name): shard(with: name) != nil
+        }
+    }
+
+    /// The paths of the generations in a follower's directory, including unfinished ones.
+    static func generations(in directory: String) -> [String] {
+        ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).filter(isGeneration).sorted().map { "\(directory)/\($0)" }
+    }
+
+    static func isGeneration(_ name: String) -> Bool { name.wholeMatch(of: /\d{8}T\d{6}\.\d{3}Z/) != nil }
+
+    package static func tablePath(of shard: String, in directory: String) -> String { "\(directory)/\(shard).sqlite" }
+
+    func log(of shard: Shard, in directory: String, _ environment: StorageEnvironment, copyCount: @escaping () -> Int = { 0 }) -> BackupLog
+    {
+        let prefix = "\(directory)/\(shard.name)"
+        let start = Slot(shard.slot)
+        let end = Slot(shard.end)
+        guard round == nil else {
+            return BackupLog(segments: prefix, after: start, through: end, environment: environment, copyCount: copyCount)
+        }
+        return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, environment: environment)
+    }
+
+    /// A message about the first snapshot that is missing or has the wrong size, or nil.
+    func missingSnapshot(in directory: String, _ fileSystem: any StorageFileSystem) -> String? {
+        for shard in shards where shard.slot > 0 {
+            let path = Self.tablePath(of: shard.name, in: directory)
+            guard (try? fileSystem.byteCount(of: path)) != shard.bytes else { continue }
+            if shard.seal?.isOlderThanFile(path) == true { continue }
+            return "\(path) is gone, or has another size"
+        }
+        return nil
+    }
+
+    /// Whether this is a later state of the same groups as `former`. A cluster that was restored, or restarted empty, has different groups.
+    func continues(_ former: GenerationManifest) -> Bool {
+        let begun = former.shards.filter { $0.genesis != nil }
+        let kept = begun.filter { !removed.contains($0.name) }
+        // A new cluster's file may name the same removed shards, so at least one group must be in both.
+        return former.isAbandoned != true && begun.contains { old in shards.contains { $0.genesis == old.genesis } }
+            && kept.allSatisfy { old in shards.contains { $0.name == old.name && $0.genesis == old.genesis && $0.end >= old.end } }
+    }
+
+    /// The finished generations in a follower's directory, oldest first. The manifest of `running` is taken from memory, since that
+    /// follower would mistake a listing of its directory for the start of a copy.
+    package static func all(in directory: String, running: LogFollower? = nil) throws(ExitFailure) -> [(
+        directory: String, manifest: GenerationManifest
+    )] {
+        var all: [(directory: String, manifest: GenerationManifest)] = []
+        for path in try candidateDirectories(in: directory) {
+            guard FileLookup.mayExist("\(path)/\(name)") else { continue }
+            if path == running?.directory, let writtenManifest = running?.writtenManifest {
+                all.append((path, writtenManifest))
+            } else {
+                all.append((path, try last(in: path)))
+            }
+        }
+        return sortedOldestFirst(all)
+    }
+
+    /// Like `all(in:running:)`, but for a reader. An interrupted copy may have a generation's rounds, but a missing or partial
+    /// `follow.json`.
+    package static func all(inCopy directory: String) throws -> [(directory: String, manifest: GenerationManifest)] {
+        var all: [(directory: String, manifest: GenerationManifest)] = []
+        let named = generations(in: directory)
+        for path in try candidateDirectories(in: directory) {
+            let isListed = FileLookup.mayExist("\(path)/\(name)")
+            do {
+                if isListed, path == directory || !isTruncated(in: path) {
+                    all.append((path, try last(in: path)))
+                } else if isListed || named.contains(path),
+                    let manifest = try RoundFiles(in: path, StorageEnvironment.onRealFileSystem().fileSystem).last()
+                {
+                    all.append((path, manifest))
+                }
+            } catch  where !FileLookup.mayExist(path) {
+                // The follower deleted the generation meanwhile.
+            }
+        }
+        return sortedOldestFirst(all)
+    }
+
+    static func isTruncated(in directory: String) -> Bool { JSONText.isTruncated(at: "\(directory)/\(name)") }
+
+    private static func candidateDirectories(in directory: String) throws(ExitFailure) -> [String] {
+        try mapToExitFailure {
+            // Keep an unreadable generation, which may have the newest writes. Other unreadable folders, like `lost+found`, are not ours.
+            let names = try FileLookup.names(in: directory).filter {
+                isGeneration($0) || $0 != deletingFolderName && access("\(directory)/\($0)", X_OK) == 0
+            }
+            return [directory] + names.map { "\(directory)/\($0)" }
+        }
+    }
+
+    private static func sortedOldestFirst(_ all: [(directory: String, manifest: GenerationManifest)]) -> [(
+        directory: String, manifest: GenerationManifest
+    )] {
+        // A generation that started while the clocks were ahead sorts too late by time. So order by slots, unless the nodes reused them.
+        all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
+            let first = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
+            ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
+        }
+    }
+
+    /// The contents of `follow.json`. Nil if it can't be read.
+    package static func first(in directory: String, _ fileSystem: any StorageFileSystem) -> GenerationManifest? {
+        let path = "\(directory)/\(name)"
+        guard let byteCount = try? fileSystem.byteCount(of: path), let bytes = try? fileSystem.read(path, at: 0, count: Int(byteCount)),
+            ChecksummedJSON.isIntact(bytes),
+            let manifest = try? JSONDecoder().decode(GenerationManifest.self, from: Data(bytes)), manifest.isValid
+        else { return nil }
+        return manifest
+    }
+
+    private static func last(in directory: String) throws(ExitFailure) -> GenerationManifest {
+        let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+        // An interrupted copy may have truncated `follow.json`.
+        let last = try mapToExitFailure { try RoundFiles(in: directory, fileSystem).last() }
+        guard let manifest = last ?? first(in: directory, fileSystem) else {
+            throw .configuration("\(directory)/\(name) is not a manifest that this decree can read: move that directory away")
+        }
+        return manifest
+    }
+
+    /// Whether `other` continues this generation, from newer snapshots.
+    private func begins(before other: GenerationManifest) -> Bool {
+        let slots: [(own: UInt64, other: UInt64)] = shards.filter { $0.genesis != nil }.compactMap { own in
+            other.shards.first { $0.name == own.name && $0.genesis == own.genesis }.map { (own.slot, $0.slot) }
+        }
+        return other.continues(self) && slots.allSatisfy { $0.own <= $0.other } && slots.contains { $0.own < $0.other }
+    }
+
+    /// Writes `follow.json`. On return it is durable, and so are the names of the other files.
+    package func write(in directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        let path = "\(directory)/\(Self.name)"
+        try fileSystem.delete(path + ".part")
+        try fileSystem.write(Array((ChecksummedJSON.adding(to: JSONText.of(self)) + "\n").utf8), to: path + ".part", at: 0)
+        try fileSystem.sync(path + ".part")
+        try fileSystem.rename(path + ".part", to: path)
+        try fileSystem.syncDirectory(directory)
+    }
+}

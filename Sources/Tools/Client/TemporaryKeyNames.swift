@@ -1,0 +1,29 @@
+package import DecreeRows
+
+/// The names of the temporary keys of one run of `decree restore --keys` or `decree undo`. A shard's prefix is put before each name.
+package struct TemporaryKeyNames {
+    private static let draftLabel = "decree-restore:"
+    private static let markLabel = "decree-undo:"
+    private static let digitCount = 16
+    package static let draftPattern: String = "*" + draftLabel + String(repeating: "[0-9a-f]", count: digitCount)
+
+    /// Unique to this run.
+    private let digits = String(UInt64.random(in: 1 << 63 ... .max), radix: 16)
+
+    package init() {}
+
+    /// A large value is built under this name, and then renamed.
+    package var draft: Bytes { Bytes((Self.draftLabel + digits).utf8) }
+    /// Each transaction of an undo ends with a `DEL` of this key, which never exists. That distinguishes it from other writes in the log.
+    package var mark: Bytes { Bytes((Self.markLabel + digits).utf8) }
+
+    package func isOwnMark(_ key: Key) -> Bool { Database.name(of: key).suffix(mark.count).elementsEqual(mark) }
+    package static func isMark(_ key: Key) -> Bool { has(markLabel, key) }
+    package static func isDraft(_ key: Key) -> Bool { has(draftLabel, key) }
+
+    private static func has(_ label: String, _ key: Key) -> Bool {
+        let name = Database.name(of: key)
+        return name.dropLast(digitCount).suffix(label.utf8.count).elementsEqual(label.utf8)
+            && name.suffix(digitCount).allSatisfy("0123456789abcdef".utf8.contains)
+    }
+}
