@@ -1,4 +1,5 @@
 import DecreeFaultVFS
+import DecreeFuzzing
 import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
@@ -57,7 +58,7 @@ import Testing
     /// The power fails at each operation of the next open in turn.
     @Test func aFailedSyncAndALossOfPowerDuringRecoveryLoseNothing() throws {
         let script = ReplicaScript(writes: 8, payload: 3000)
-        for (sync, second) in (4...32).flatMap({ sync in (1...12).map { (sync, $0) } }) {
+        for (sync, second) in Soak.sample((4...32).flatMap { sync in (1...12).map { (sync, $0) } }, oneIn: 5) {
             var run = try ReplicaRun(seed: UInt64(sync * 100 + second), script: script)
             let failing = Nth(sync)
             run.machine.disk.watch { $0.action == .sync && failing.isReached() ? .failedSync : nil }
@@ -76,7 +77,7 @@ import Testing
     /// be rebuilt.
     @Test func aFailedSyncOfATableAndALossOfPowerAfterRestartLoseNothing() throws {
         let script = ReplicaScript(writes: 24, payload: 3000)
-        for (sync, second) in (1...6).flatMap({ sync in (1...60).map { (sync, $0) } }) {
+        for (sync, second) in Soak.sample((1...6).flatMap { sync in (1...60).map { (sync, $0) } }, oneIn: 7) {
             var run = try ReplicaRun(seed: UInt64(sync * 100 + second), script: script)
             let failing = Nth(sync)
             run.machine.disk.watch {

@@ -1,3 +1,4 @@
+import DecreeFuzzing
 import DecreeGateway
 import DecreeRandomness
 import NIOCore
@@ -139,7 +140,8 @@ import Testing
         #expect(client.service.requests.isEmpty)
     }
 
-    @Test(arguments: UInt64(1)...40) func randomBytesNeverTrapAndAlwaysEndInRepliesOrErrors(seed: UInt64) throws {
+    @Test(arguments: Soak.sample(UInt64(1)...40, oneIn: 5))
+    func randomBytesNeverTrapAndAlwaysEndInRepliesOrErrors(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let chunks: [[UInt8]] = [
             Array("*3\r\n".utf8), Array("$3\r\n".utf8), Array("SET".utf8), Array("\r\n".utf8), Array("*-1\r\n".utf8),

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeFuzzing
 import DecreeRandomness
 import DecreeReplica
 import DecreeRouting
@@ -244,7 +245,7 @@ import Testing
         #expect(shard.outcomes[slot] == .integer(1) && shard.rows.state(of: Array("h".utf8))?.expiresAt == 9000)
     }
 
-    @Test(arguments: 1...15 as ClosedRange<UInt64>) func steppedCommandsMatchUnsteppedOnes(seed: UInt64) throws {
+    @Test(arguments: Soak.sample(UInt64(1)...12, oneIn: 4) + [13, 14, 15]) func steppedCommandsMatchUnsteppedOnes(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
         var (whole, stepped) = (Shard(workMax: nil), Shard(workMax: workMax))
