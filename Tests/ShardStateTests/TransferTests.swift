@@ -3,6 +3,8 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
+private struct UnexpectedOutcome: Error {}
+
 /// Keys from `m` on move from one shard to another. The test plays the leader that copies them.
 @Suite struct TransferTests {
     private static let receiver: UInt32 = 7
@@ -137,13 +139,13 @@ import Testing
     /// The shards number their slots independently, so both may have written the key at the same slot number.
     @Test mutating func keyMovedWithoutItsWatchVersionCountsAsChanged() throws {
         let key = bytes("m1")
-        guard case .integers(let slots) = try source.table.answer(.modifiedSlots(keys: [key])) else { return }
+        guard case .integers(let slots) = try source.table.answer(.modifiedSlots(keys: [key])) else { throw UnexpectedOutcome() }
         let attempt = try begin()
         try target.run(.transfer(.prepare(attempt: attempt, Self.moved)))
         _ = try copy("m1", "m2", attempt: attempt)
-        guard case .integers(let numbers) = try handOver(attempt: attempt) else { return }
+        guard case .integers(let numbers) = try handOver(attempt: attempt) else { throw UnexpectedOutcome() }
         try target.run(.transfer(.open(attempt: attempt, time: 0, sourceSlotCount: UInt64(numbers[1] ?? 0))))
-        guard case .integers(let newSlots) = try target.table.answer(.modifiedSlots(keys: [key])) else { return }
+        guard case .integers(let newSlots) = try target.table.answer(.modifiedSlots(keys: [key])) else { throw UnexpectedOutcome() }
         #expect((newSlots[0] ?? 0) > (slots[0] ?? 0))
         let watched = WatchedKey(key: key, modifiedSlot: UInt64(newSlots[0] ?? 0))
         let transaction = Transaction(conditions: [watched], commands: [.mutation(.increment("m3"))])
@@ -183,7 +185,7 @@ import Testing
         #expect(try source.table.answer(.count) == .failed(.keysElsewhere))
         try target.run(.set("m601", "does not count as moved, even if the entry is repeated"))
         try target.run(open)
-        guard case .values(let answer) = try target.table.answer(.transfers) else { return }
+        guard case .values(let answer) = try target.table.answer(.transfers) else { throw UnexpectedOutcome() }
         #expect(try KeyTransfer(bytes: Array(answer)[0] ?? []).copy.sizes.isEmpty, "release 0.7.0 has to be able to read it")
         let sizes = try #require(KeyTransfers(answer: Array(answer)).incoming?.copy.sizes)
         try #require(try source.run(.transfer(.remove(receiver: Self.receiver, after: 0, sizes: sizes))) == .integer(500))
