@@ -101,6 +101,30 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(query == .request("LLEN k"))
     }
 
+    /// A leader of the last release keeps the level while a member of an older one is down.
+    @Test func leaderBelowTheFloorGetsReadsButNoWrites() throws {
+        let node = try RemoteNode(knowsLevel: false)
+        var replies: [ServiceReply] = []
+        let queries: [Query] = [.request("LLEN k"), .request("LLEN other")]
+        let commands = [Command.mutation(.request("DEL k"))] + queries.map(Command.query)
+        for (command, connection) in zip(commands, [1, 1, 2] as [UInt64]) {
+            node.shard.execute(command, isLocal: false, connection: ConnectionID(rawValue: connection)) { replies.append($0) }
+        }
+        var sentBesideLevelQueries: [Query?] = []
+        for _ in 0..<200 where replies.isEmpty {
+            for (message, _) in node.takeSent() {
+                let query: Query? = if case .query(_, let query, _) = message { query } else { nil }
+                if query != .featureLevel { sentBesideLevelQueries.append(query) }
+                if case .query(let token, _, _) = message { node.answer(token, 6, from: n2) }
+            }
+            node.run(for: .milliseconds(50))
+        }
+        #expect(sentBesideLevelQueries == [queries[1]])
+        #expect(replies == [.outcome(.integer(6))])
+        node.run(for: .milliseconds(5_000))
+        #expect(replies.dropFirst().allSatisfy { $0 == .failed(.heldBelowFloor) } && replies.count == 3)
+    }
+
     /// A leader of the last release could not decode the command.
     @Test(arguments: [FeatureLevel.v7, .v8]) func commandNeedingNewFeatureLevelBlocksOnlyItsConnection(level: FeatureLevel) throws {
         let node = try RemoteNode()

@@ -96,6 +96,11 @@ import Testing
         #expect(!raised.contains("features") && raised.contains("level 8 "))
     }
 
+    @Test func tableNamesAnOldLeaderThatIsBelowTheFloor() throws {
+        let held = status(of: "dc1", peer: "dc2", role: "leader", applied: 1).replacing(#""featureLevel": 7"#, with: #""featureLevel": 6"#)
+        #expect(try cluster([answer(1, #""status": \#(held)"#)]).table().contains("can't write to it: upgrade its leader dc1 next"))
+    }
+
     @Test func unsupportedOldReleaseIsReportedAsCauseOfDownLink() throws {
         let old = status(of: "dc3", peer: "dc2", role: "follower", applied: 1)
             .replacing(#""0.7.0", "supportedFeatureLevel": 7"#, with: #""0.6.0", "supportedFeatureLevel": 6"#)

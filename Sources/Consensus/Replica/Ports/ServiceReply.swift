@@ -64,6 +64,9 @@ package enum ServiceFailure: Hashable, Sendable {
     }
 
     /// The failure of a command that needs a feature level which the group has not reached.
+    package static let heldBelowFloor: ServiceFailure = .unavailable(
+        "a member has not run decree \(FeatureLevel.floor.release) yet, so nothing happened: upgrade the leader, which decree status names")
+
     package static func featureLevelNotReached(_ level: FeatureLevel) -> ServiceFailure {
         .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")
     }

@@ -5,16 +5,18 @@ import DecreeShardState
 import DecreeSharding
 
 /// Holds back commands that need a higher feature level than the shard is known to have, while it asks the leader for the level. A leader
-/// of the previous release would mishandle them. Their connections' later commands wait too. Below `FeatureLevel.floor`, every command
-/// waits until the leader has raised the level.
+/// of the previous release would mishandle them. Their connections' later commands wait too. Below `FeatureLevel.floor`, writes wait
+/// until the leader has raised the level.
 final class FeatureLevelGate {
+    private typealias HeldCommand = (command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)
+
     /// The delay between queries for the level. It is short, since a new leader raises the level to `FeatureLevel.floor` immediately.
     private static let retryDelay = TimeSpan.milliseconds(50)
 
     private unowned let clients: ShardClients
     private let timing: any TimingPort
     private let settings: ShardServer.Settings
-    private var heldCommands: [(command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)] = []
+    private var heldCommands: [HeldCommand] = []
     private var connectionsWithHeldCommands: Set<ConnectionID> = []
     /// When the leader may next be asked for the feature level. It is `distantFuture` while such a query is in flight.
     private var nextLevelQueryAt = Instant.zero
@@ -71,8 +73,27 @@ final class FeatureLevelGate {
             lastLevelQueryFailure = nil
             clients.raiseFeatureLevel(to: FeatureLevel(rawValue: UInt16(clamping: level)))
             releaseHeldCommands()
+        case .outcome(.integer(let level)) where level > FeatureLevel.v1.rawValue:
+            lastLevelQueryFailure = .heldBelowFloor
+            releaseHeldReads()
         case .outcome: lastLevelQueryFailure = .featureLevelNotReached(.floor)
         }
+    }
+
+    /// A leader of the last release stays below the floor while a member runs an older one. It can still answer every read of its own
+    /// release, and this node must see changes to the users in the map. Reads behind a held command of their connection keep waiting.
+    private func releaseHeldReads() {
+        var reads: [HeldCommand] = []
+        connectionsWithHeldCommands = []
+        for held in exchange(&heldCommands, with: []) {
+            if case .query = held.command, FeatureLevel.floor.allows(held.command), !connectionsWithHeldCommands.contains(held.connection) {
+                reads.append(held)
+            } else {
+                heldCommands.append(held)
+                connectionsWithHeldCommands.insert(held.connection)
+            }
+        }
+        for held in reads { clients.dispatchWithoutLevelCheck(held.command, of: held.connection, completion: held.completion) }
     }
 
     /// Sends the held commands that the feature level allows, and fails the others. It sends first, since a failed command's completion may

@@ -73,7 +73,7 @@ extension ClusterStatus {
 
     /// What the shards are waiting for before they use the newest feature level. Nil if they already use it.
     private var upgradeLine: String? {
-        if let releaseRefusal { return releaseRefusal }
+        if let line = releaseRefusal ?? heldBelowFloorAdvice { return line }
         let answers = nodes.compactMap(\.status)
         guard let newest = answers.max(by: { $0.supportedLevel < $1.supportedLevel }) else { return nil }
         let old = answers.filter { $0.supportedLevel < newest.supportedLevel }
