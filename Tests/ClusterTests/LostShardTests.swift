@@ -107,6 +107,19 @@ extension ClusterTests {
             }
         }
 
+        /// Connections go to the event loops in turn.
+        @Test(.timeLimit(.minutes(2))) func everyEventLoopReportsTheMapIdentity() async throws {
+            try await withCluster { cluster in
+                try cluster.startServing()
+                let isReported = try Deadline(30).wait {
+                    try (0..<6).allSatisfy { _ in
+                        try RESPClient.ask(cluster.nodes[1].client, ["DECREE", "STATUS"]).text?.contains(#""identity""#) == true
+                    }
+                }
+                cluster.expect(isReported, "a status lacks the map's identity")
+            }
+        }
+
         @Test(.timeLimit(.minutes(4))) func restoredClusterRefusesAForgottenNodeThatStillRuns() async throws {
             let (identifying, other) = ShardID(name: "low") < ShardID(name: "high") ? ("low", "high") : ("high", "low")
             let shards = "  \(identifying): { keys: ..m, nodes: [dc1] }\n  \(other): { keys: m.., nodes: [dc4] }"

@@ -176,7 +176,7 @@ final class NodeRuntimeHandle: Sendable {
 
     func mapIdentitiesOfPeers() async -> [NodeID: UInt64] { await askFirstLoop { $0.mapIdentitiesOfPeers } ?? [:] }
 
-    func use(mapIdentity: UInt64) async { await askFirstLoop { $0.use(mapIdentity: mapIdentity) } }
+    func use(mapIdentity: UInt64) async { await onEveryLoop { $0.use(mapIdentity: mapIdentity) } }
 
     func recentlyHeardPeers() async -> Set<NodeID> { await askFirstLoop { $0.recentlyHeardPeers } ?? [] }
 
