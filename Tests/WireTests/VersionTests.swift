@@ -165,6 +165,13 @@ import Testing
         #expect(!receiver.mayBeOfOtherCluster(one))
     }
 
+    /// The map may have no majority, so its identity can't be read.
+    @Test func peerWithTheSameMapGenesisIsConfirmed() throws {
+        (sender.mapIdentity, sender.mapGenesis, receiver.mapGenesis) = (1, 5, 5)
+        try greet()
+        #expect(!receiver.mayBeOfOtherCluster(one))
+    }
+
     @Test func refusedHelloDoesNotChangeNegotiatedPeerState() throws {
         receiver.clusterIdentity = 7
         try greet()

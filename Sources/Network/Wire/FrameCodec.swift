@@ -32,6 +32,7 @@ package final class FrameCodec {
         var hasSaidHello = false
         var mapEpoch: UInt64 = 0
         var mapIdentity: UInt64 = 0
+        var mapGenesis: UInt64 = 0
         var clusterIdentity: UInt64 = 0
     }
 
@@ -70,7 +71,7 @@ package final class FrameCodec {
         try check(hello, from: peer)
         peers[Int(peer.rawValue)] = Peer(
             version: min(WireVersion.newest, max(WireVersion.floor, hello.newestVersion)), hasSaidHello: true, mapEpoch: hello.mapEpoch,
-            mapIdentity: hello.mapIdentity, clusterIdentity: hello.cluster)
+            mapIdentity: hello.mapIdentity, mapGenesis: hello.mapGenesis, clusterIdentity: hello.cluster)
     }
 
     /// Throws if the frame has a hello that `recordHello` would refuse. A version 3 header does not distinguish two clusters with the same name
@@ -115,6 +116,7 @@ package final class FrameCodec {
     /// Whether the peer may turn out to be of another cluster, once this node has read the map's identity.
     package func mayBeOfOtherCluster(_ peer: NodeID) -> Bool {
         let known = peers[Int(peer.rawValue)]
+        if mapGenesis != 0, known.mapGenesis == mapGenesis { return false }
         return mapIdentity == 0 && known.mapIdentity != 0 && (known.clusterIdentity == 0 || clusterIdentity == 0)
     }
 
