@@ -1,5 +1,6 @@
 import ArgumentParser
 import DecreeBench
+import Glibc
 import Testing
 
 @Suite("Distance")
@@ -48,6 +49,26 @@ struct WanTests {
         #expect(distribution.allSatisfy { $0.microseconds >= 9_990 })
         #expect(report.lateness.count >= 2 * result.count)
         #expect(report.lost == 0)
+    }
+
+    @Test func relayIdlesWhileItDelaysTheEndOfAConnection() throws {
+        let server = try ServerThread { _ in EchoServer.ok }
+        defer { server.stop() }
+        let port = try freePort()
+        let relay = try Relay.start([Relay.Link(port: port, target: server.port, delay: 500_000_000)])
+        let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        defer { close(client) }
+        var address = sockaddr_in()
+        (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), UInt16(port).bigEndian)
+        address.sin_addr.s_addr = inet_addr("127.0.0.1")
+        let result = withUnsafeBytes(of: &address) {
+            connect(client, $0.baseAddress?.assumingMemoryBound(to: sockaddr.self), socklen_t($0.count))
+        }
+        try #require(result == 0)
+        shutdown(client, Int32(SHUT_WR))
+        var byte: UInt8 = 0
+        _ = recv(client, &byte, 1, 0)
+        #expect(try relay.stop().cpuShare < 0.2)
     }
 
     @Test("A port that is taken is named")

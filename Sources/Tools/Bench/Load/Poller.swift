@@ -18,6 +18,7 @@ struct Poller: ~Copyable {
 
     func add(_ socket: Int32, as index: Int, forWriting: Bool) { control(EPOLL_CTL_ADD, socket, index, forWriting) }
     func change(_ socket: Int32, as index: Int, forWriting: Bool) { control(EPOLL_CTL_MOD, socket, index, forWriting) }
+    func remove(_ socket: Int32) { epoll_ctl(descriptor, EPOLL_CTL_DEL, socket, nil) }
 
     private func control(_ operation: Int32, _ socket: Int32, _ index: Int, _ forWriting: Bool) {
         let wanted = EPOLLIN.rawValue | (forWriting ? EPOLLOUT.rawValue : 0)

@@ -27,7 +27,7 @@ package final class Relay {
         package let lateness: LatencyHistogram
         package let lost: Int
         /// The relay's CPU use, as a fraction of one core.
-        let cpuShare: Double
+        package let cpuShare: Double
 
         var figures: [Figure] {
             [("handed over late, p50", 50.0), ("p99", 99), ("longest", 100)].map { Figure($0, lateness.percentile($1), .microseconds) }
@@ -119,6 +119,8 @@ package final class Relay {
         case .stream(let stream, let side):
             guard stream.isOpen else { return }
             stream.read(side, now: now, extraDelay: extraDelay() + (drawPacketLoss() ? 2 * stream.delay : 0))
+            // A closed side stays readable, so the relay would spin until it has delivered the end.
+            if stream.hasEnded[side] { poller.remove(stream.sockets[side]) }
         }
     }
 

@@ -9,7 +9,7 @@ final class RelayStream {
     let delay: UInt64
     private(set) var isOpen = true
     /// Whether each side has closed its direction.
-    private var hasEnded = [false, false]
+    private(set) var hasEnded = [false, false]
 
     /// The most bytes in flight in one direction. No real network holds more, so beyond this the relay closes the connection.
     private static let bytesMax = 64 << 20
