@@ -4,11 +4,11 @@ package struct Migration: Hashable, Sendable {
     /// The migration's position in the list for its kind of file. Numbers start at 1, and have no gaps.
     package let number: Int
     package let name: String
-    /// The first release that has this migration. An older release that opens the file names it in its error.
+    /// The first release that has this migration. An older release that can't open the file quotes this in its error message.
     package let release: String
     package let sql: [UInt8]
 
-    /// The migrations of a ledger file. Like those of a table file below, they ascend by number.
+    /// The migrations of a ledger file, ascending by number.
     package static let ledger = [
         Migration(number: 1, name: "V0001_ledger", release: "0.1.0", sql: PackageResources.V0001_ledger_sql),
         Migration(number: 2, name: "V0002_ledger_checksums", release: "0.1.0", sql: PackageResources.V0002_ledger_checksums_sql),

@@ -31,8 +31,8 @@ package struct Connection: ~Copyable {
             throw StorageError(error, path: path)
         }
         let database = DatabaseHandle(pointer: pointer, path: path, mayIgnoreUnparsableSchema: checksums == nil)
-        // A damaged or hostile schema must not make this process run or overwrite anything. The schema is still trusted to call functions,
-        // since only SQLite's own are defined: before 3.42, an untrusted schema counts as malformed once a user has indexed a JSON field.
+        // Keep a damaged or hostile schema from running or overwriting anything. `TRUSTED_SCHEMA` stays on, because before SQLite 3.42 an
+        // untrusted schema with a user's index on a JSON field counts as malformed. That is safe, since only built-in functions exist here.
         for (option, value) in [
             (SQLITE_DBCONFIG_DEFENSIVE, 1), (SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1), (SQLITE_DBCONFIG_ENABLE_TRIGGER, 0),
             (SQLITE_DBCONFIG_DQS_DDL, 0), (SQLITE_DBCONFIG_DQS_DML, 0), (SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0),
@@ -121,7 +121,7 @@ package struct Connection: ~Copyable {
         try integer("SELECT count(*) FROM sqlite_schema WHERE name = '\(name)'") == 1
     }
 
-    /// The database as the bytes of a file.
+    /// Returns the database's contents as the bytes that its file would have (`sqlite3_serialize`).
     package borrowing func serialized() throws(StorageError) -> [UInt8] {
         var byteCount: Int64 = 0
         guard let start = sqlite3_serialize(database.pointer, "main", &byteCount, 0) else {
@@ -156,19 +156,19 @@ package struct Connection: ~Copyable {
         }
     }
 
-    /// From its next transaction on, only this connection can checkpoint the file. The VFS has to add a `FileLayer`.
+    /// Prevents other connections from checkpointing the file, starting with the next transaction. The VFS has to add a `FileLayer`.
     package borrowing func excludeOtherCheckpoints() {
         _ = sqlite3_file_control(database.pointer, "main", FileLayer.guardCheckpointsOpcode, nil)
     }
 
-    /// Makes SQLite rebuild the `-shm` if it differs from what this process wrote. Other programs may use it to read pages that this
-    /// process never needs. The connection must be the file's writer, and must not be in a transaction.
+    /// Makes SQLite rebuild the WAL index (`-shm`) if it differs from what this process wrote. Other programs may use parts of the index
+    /// that this process never reads. The connection must be the file's writer, and must not be in a transaction.
     package borrowing func rebuildLogIndexIfDamaged() throws(StorageError) {
         guard sqlite3_file_control(database.pointer, "main", FileLayer.invalidateDamagedIndexOpcode, nil) == SQLiteError.indexMismatch
         else {
             return
         }
-        // Any read rebuilds the index. It is busy only if another connection is doing that.
+        // Run a read, which makes SQLite rebuild the index. Ignore `busy`, which means that another connection is already rebuilding it.
         do { try execute("PRAGMA schema_version") } catch { if error.kind != .busy { throw error } }
     }
 
@@ -204,7 +204,7 @@ package struct Connection: ~Copyable {
 
     /// Frames in the write-ahead log after this connection's last commit.
     package var framesInLog: Int { database.framesInLog }
-    /// The number of this connection's commits that wrote something.
+    /// The number of this connection's transactions that have committed changes.
     package var commitCount: Int { database.commitCount }
 
     /// Copies pages from the write-ahead log into the database file and syncs both.
@@ -223,7 +223,7 @@ package struct Connection: ~Copyable {
 
     /// A `file:` URI for the path. It escapes every character that would have a meaning in a URI.
     private static func fileURI(_ path: String, query: String?) -> String {
-        // The empty authority allows a path that begins with two slashes.
+        // Begin an absolute path with `file://`, so that a path that starts with two slashes is not parsed as a host name.
         var fileURI = path.utf8.first == UInt8(ascii: "/") ? "file://" : "file:"
         for byte in path.utf8 {
             switch byte {
@@ -249,7 +249,7 @@ package struct Checkpoint: Hashable, Sendable {
     package let isBusy: Bool
     /// Frames in the write-ahead log; -1 if there is no such log.
     package let frames: Int
-    /// Frames of the log that are in the database file now.
+    /// The number of write-ahead log frames that have been copied into the database file so far.
     package let copied: Int
 
     /// Whether the database file, synced, holds every commit before the checkpoint.

@@ -9,10 +9,10 @@ final class DatabaseHandle {
     /// The number of commits that wrote something.
     private(set) var commitCount = 0
     var hasUnparsableSchema = false
-    /// Whether to skip schema objects that SQLite can't parse. False for a table in use, because SQLite would then ignore every error while
-    /// it reads the schema, including that of a nonblocking read.
+    /// Whether to skip schema objects that SQLite can't parse. It is false for a live table's file: in this mode SQLite ignores every error
+    /// while it reads the schema, even the error by which a nonblocking read says that it would block.
     private let mayIgnoreUnparsableSchema: Bool
-    // Both are prepared only once, since a ledger begins and commits in every iteration.
+    // The `BEGIN` and `COMMIT` statements are prepared only once, since a ledger runs both for every commit.
     private var beginStatement: OpaquePointer?
     private var commitStatement: OpaquePointer?
 
@@ -26,7 +26,7 @@ final class DatabaseHandle {
         sqlite3_wal_hook(pointer, nil, nil)
         sqlite3_finalize(beginStatement)
         sqlite3_finalize(commitStatement)
-        // Statements that are not finalized keep the connection until they are. An open transaction is rolled back.
+        // SQLite delays the close until all remaining statements are finalized, and rolls back any open transaction.
         sqlite3_close_v2(pointer)
     }
 
@@ -66,8 +66,8 @@ final class DatabaseHandle {
         return statement
     }
 
-    /// Runs `call`, and retries once with unparsable schema objects skipped. Otherwise one view in a newer SQLite's syntax would make every
-    /// statement on the file fail. In defensive mode, `WRITABLE_SCHEMA` has no other effect than that.
+    /// Runs `call`. If it fails on a schema object that SQLite can't parse, retries once with such objects skipped. Otherwise one view in a
+    /// newer SQLite's syntax would make every statement fail. In defensive mode, skipping is the only effect of `WRITABLE_SCHEMA`.
     func retryingPastUnparsableSchema(_ call: () -> Int32) -> Int32 {
         let code = call()
         guard code & 0xFF == SQLITE_CORRUPT, mayIgnoreUnparsableSchema, !hasUnparsableSchema,

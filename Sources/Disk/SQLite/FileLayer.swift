@@ -17,7 +17,8 @@ package final class FileLayer {
         let layer: FileLayer
     }
 
-    /// The chunk sizes of a paced file, and whether the writer sleeps. A simulation has small files, and no real time to sleep in.
+    /// The settings for throttling a file's writes: the chunk sizes, and whether the writer sleeps. A simulation needs small chunks for its
+    /// small files, and must not sleep.
     package struct Pacing: Sendable {
         fileprivate let bytesPerSync: Int
         fileprivate let bytesPerTruncation: Int64
@@ -37,15 +38,15 @@ package final class FileLayer {
         init(_ admits: @escaping (Int) -> Bool) { self.admits = admits }
     }
 
-    /// The maximum number of steps in one truncation. Beyond that the chunks grow, so that the writer's next batch is not delayed.
+    /// The most steps in which a file is truncated. A larger truncation uses larger steps, so that it does not delay the next batch.
     private static let truncationStepsMax: Int64 = 64
-    /// The file control whose argument is a `PageChecksums`. SQLite leaves the numbers above 100 to programs.
+    /// The `sqlite3_file_control` opcode that sets a file's `PageChecksums`. SQLite reserves opcodes above 100 for applications.
     static let setChecksumsOpcode: Int32 = 0x4463_7253
-    /// The file control whose argument is a `ReadGate`.
+    /// The `sqlite3_file_control` opcode that sets a file's `ReadGate`.
     static let setReadGateOpcode: Int32 = 0x4463_7247
-    /// The file control that adds a `CheckpointGuard`.
+    /// The `sqlite3_file_control` opcode that adds a `CheckpointGuard`.
     static let guardCheckpointsOpcode: Int32 = 0x4463_7243
-    /// The file control that invalidates the log's index if it is damaged, and then returns `SQLiteError.indexMismatch`.
+    /// The `sqlite3_file_control` opcode that invalidates a damaged WAL index. It returns `SQLiteError.indexMismatch` if it did so.
     static let invalidateDamagedIndexOpcode: Int32 = 0x4463_7249
 
     private let file: File
@@ -67,8 +68,8 @@ package final class FileLayer {
     private let pacing: Pacing?
     private var pace: WritePacer?
     private var unsyncedBytes: Int = 0
-    /// A failed truncation's error, which every later sync returns. SQLite ignores errors when it truncates to `journal_size_limit`, and a
-    /// sync that succeeds after a failed one would prove nothing.
+    /// The error of a failed truncation, which every later sync returns. SQLite ignores errors when it truncates to `journal_size_limit`,
+    /// and after such a failure a successful sync would not prove that the data is durable.
     private var truncationFailure: Int32?
 
     private init(_ file: File, _ base: UnsafePointer<sqlite3_io_methods>, isLog: Bool, isWritable: Bool, pacing: Pacing?) {
@@ -101,7 +102,7 @@ package final class FileLayer {
 
     static func isWritable(_ database: UnsafeMutablePointer<sqlite3_file>?) -> Bool { of(database).isWritable }
 
-    /// A closure for unchecked reads, valid while the file is open. It does not capture `self`, which retains the checker that holds it.
+    /// A closure that reads the open file without checks. It must not capture `self`, or there would be a retain cycle through the checker.
     private var uncheckedReader: IndexChecker.Read {
         { [file, base] in base.pointee.xRead(file, $0.baseAddress, Int32($0.count), Int64($1)) }
     }
@@ -130,7 +131,7 @@ package final class FileLayer {
         methods.xFileSize = { file, size in FileLayer.of(file).afterFlushing { $0.base.pointee.xFileSize(file, size) } }
         if base.xShmLock != nil { methods.xShmLock = { FileLayer.of($0).lock($1, count: $2, flags: $3) } }
         if base.xShmMap != nil {
-            methods.xShmMap = { FileLayer.of($0).map(region: $1, byteCount: $2, extends: $3, $4) }
+            methods.xShmMap = { FileLayer.of($0).mapWALIndex(region: $1, byteCount: $2, extends: $3, $4) }
             methods.xShmUnmap = { FileLayer.of($0).unmap(deletes: $1) }
         }
         methods.xClose = { file in
@@ -176,7 +177,7 @@ package final class FileLayer {
 
     private func readFile(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
         let code = checker?.readFile(into: bytes, at: offset, readBaseFile) ?? readBaseFile(into: bytes, at: offset)
-        // A wrong index may be the cause of a mismatch, and must be rebuilt before the table is checked.
+        // Check the WAL index even after a page mismatch. A wrong index may be the cause, and must be rebuilt before the table is checked.
         guard code == SQLITE_OK || code == SQLiteError.shortRead || code == SQLiteError.pageMismatch,
             let verdict = indexChecker?.didReadFile(UnsafeRawBufferPointer(bytes), at: offset), verdict != SQLITE_OK
         else { return code }
@@ -195,13 +196,13 @@ package final class FileLayer {
         return code
     }
 
-    /// Truncates in steps, until at most one chunk is left above `size`.
+    /// Truncates the file toward `size` in steps, and stops when at most one step's worth of bytes is left to remove.
     private func truncateChunks(of chunkBytes: Int64, above size: Int64) -> Int32 {
         var end: Int64 = 0
         var code = base.pointee.xFileSize(file, &end)
         guard code == SQLITE_OK, end - size > chunkBytes else { return code }
         if isLog, size == 0 { code = invalidateLog() }
-        // A copy-on-write file system may have no free space to rewrite the header. A single truncation needs none.
+        // On a full copy-on-write file system, zeroing the header can fail. Skip the steps then: a single truncation needs no space.
         if code == SQLITE_FULL { return SQLITE_OK }
         let step = max(chunkBytes, (end - size) / Self.truncationStepsMax)
         while code == SQLITE_OK, end - size > step {
@@ -293,7 +294,8 @@ package final class FileLayer {
 
     private func lockBaseFile(_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32 { base.pointee.xShmLock(file, first, count, flags) }
 
-    /// Invalidates a damaged index, unless another program holds the write lock. Rebuilding needs that lock, so no read could begin.
+    /// Invalidates the WAL index if it is damaged. Does nothing while another program holds the write lock: a rebuild needs that lock, so
+    /// all reads would be blocked.
     private func invalidateIndexIfDamaged() -> Int32 {
         guard let indexChecker, !indexChecker.isIndexConsistent,
             lockBaseFile(LogIndex.writeLock, 1, SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE) == SQLITE_OK
@@ -304,16 +306,18 @@ package final class FileLayer {
     }
 
     private func unmap(deletes: Int32) -> Int32 {
-        // Invalidate a damaged index before the guard goes. Otherwise a `sqlite3` shell that is still open would checkpoint through it.
+        // Invalidate a damaged WAL index before releasing the guard. Otherwise an open `sqlite3` shell would use it for a checkpoint.
         if checkpointGuard != nil { _ = invalidateIndexIfDamaged() }
         indexChecker?.willUnmap()
         checkpointGuard?.releaseAll(lockBaseFile)
         return base.pointee.xShmUnmap(file, deletes)
     }
 
-    /// Maps a region of the index. A read-only region, whose code is not `SQLITE_OK`, is not checked, since this process could not
-    /// invalidate it.
-    private func map(region: Int32, byteCount: Int32, extends: Int32, _ address: UnsafeMutablePointer<UnsafeMutableRawPointer?>?) -> Int32 {
+    /// Maps a region of the WAL index into memory (`xShmMap`). A region that is mapped read-only (the result is not `SQLITE_OK`) is not
+    /// checked, since this process could not invalidate it.
+    private func mapWALIndex(
+        region: Int32, byteCount: Int32, extends: Int32, _ address: UnsafeMutablePointer<UnsafeMutableRawPointer?>?
+    ) -> Int32 {
         let code = base.pointee.xShmMap(file, region, byteCount, extends, address)
         if code == SQLITE_OK, let start = address?.pointee { indexChecker?.recordMapping(ofRegion: Int(region), at: start) }
         return code

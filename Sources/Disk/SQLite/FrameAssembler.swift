@@ -5,14 +5,14 @@ import DecreeCSQLite
 /// The order and sizes of these writes depend on the version: SQLite 3.54 writes a frame's header before its page, 3.55 writes it
 /// afterwards, and padding can split a write at any byte. So only the offsets identify the bytes. Methods return SQLite result codes.
 struct FrameAssembler {
-    /// What a run of bytes means in the log.
+    /// Which part of the write-ahead log a run of forwarded bytes is.
     enum Content {
         case logHeader
         /// A frame's header and its page.
         case frame(Int)
-        /// A new page for a frame of this transaction, whose header stays.
+        /// New page data for a frame that this transaction has already written. The frame's header is not changed.
         case page(ofFrame: Int)
-        /// A header with a corrected checksum, or a part of a frame that SQLite reads or syncs before it writes the rest.
+        /// Less than a whole frame: a header with a corrected checksum, or a part that SQLite reads or syncs before it writes the rest.
         case fragment
     }
 
@@ -27,10 +27,10 @@ struct FrameAssembler {
     /// Whether the last forwarded frame is a commit frame. SQLite may then only correct checksums, or append frames.
     private var hasCommitted: Bool = false
 
-    /// Whether a commit frame was never forwarded. SQLite would then assume a commit that the file lacks.
+    /// Whether a commit frame is only partly written, and so was not forwarded. SQLite would then count on a commit that the file lacks.
     var hasIncompleteCommit: Bool { partialFrames.contains(where: \.isCommitFrame) }
 
-    /// Drops what is left of a transaction that was rolled back. The next one appends to a log with `frameCount` frames.
+    /// Drops the partial frames of a rolled-back transaction. `frameCount` is the log's length, at which the next transaction appends.
     mutating func reset(frameCount: Int?) {
         partialFrames.removeAll(keepingCapacity: true)
         nextFrameIndex = frameCount
@@ -69,7 +69,7 @@ struct FrameAssembler {
         }
         if hasCommitted, part.index < nextFrameIndex ?? 0 { return forwardChecksumCorrection(part, to: receive) }
         while let next = partialFrames.first(where: { $0.isWhole && $0.index <= nextFrameIndex ?? $0.index }) {
-            // Remove it even if the write fails, since SQLite then treats the frame as unwritten.
+            // Remove the frame from `partialFrames` even if its write fails, since SQLite then treats it as unwritten.
             remove(next)
             let code = next.forward(next.fullRange, as: .frame(next.index), isDue: next.isCommitFrame, to: receive)
             guard code == SQLITE_OK else { return code }
@@ -79,15 +79,15 @@ struct FrameAssembler {
         return SQLITE_OK
     }
 
-    /// Forwards a corrected checksum immediately, since SQLite may make no further call before it shows the commit to readers.
+    /// Forwards SQLite's correction of a frame's checksum immediately, since SQLite may publish the commit without any further call.
     private mutating func forwardChecksumCorrection(_ part: PartialFrame, to receive: Receiver) -> Int32 {
         guard part.writtenRanges.allSatisfy({ $0.upperBound <= LogLayout.frameHeaderBytes }) else { return SQLiteError.unsupportedCall }
         remove(part)
         return part.forward(part.writtenRanges[0], as: .fragment, isDue: true, to: receive)
     }
 
-    /// Forwards rewritten pages of earlier frames. Such a frame may still get a new header, as after a rollback to a savepoint. Only when
-    /// SQLite moves on to another frame is it certain that just the page changed.
+    /// Forwards the earlier frames for which SQLite has rewritten only the page, except the `current` one. That frame may still get a new
+    /// header, as after a rollback to a savepoint. This is ruled out only once SQLite moves on to another frame.
     private mutating func forwardRewrittenPages(except current: Int?, to receive: Receiver) -> Int32 {
         while let part = partialFrames.first(where: { $0.index != current && $0.index < nextFrameIndex ?? 0 && $0.hasOnlyPage }) {
             let code = part.forward(PartialFrame.page, as: .page(ofFrame: part.index), isDue: false, to: receive)
@@ -113,7 +113,7 @@ struct FrameAssembler {
 
 /// The bytes that SQLite has written so far of one frame, or of the log's header.
 private final class PartialFrame {
-    /// The index that stands for the log's header.
+    /// The value of `index` that denotes the write-ahead log's header instead of a frame.
     static let logHeader: Int = -1
     static let page: Range<Int> = LogLayout.frameHeaderBytes..<LogLayout.frameBytes
 

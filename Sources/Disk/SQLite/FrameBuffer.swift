@@ -7,7 +7,7 @@ import DecreeCSQLite
 struct FrameBuffer {
     typealias Write = (UnsafeRawBufferPointer, _ offset: Int64) -> Int32
 
-    /// SQLite's own VFS writes less than 128 KiB per call.
+    /// The buffer is flushed at this size. It is small because SQLite's own VFS can write only less than 128 KiB per call.
     private static let bufferedBytesMax: Int = 60 << 10
 
     private var bytes: [UInt8] = []
@@ -24,7 +24,7 @@ struct FrameBuffer {
         bytes.append(contentsOf: chunk)
         guard isDue || bytes.count >= Self.bufferedBytesMax else { return SQLITE_OK }
         let code = flush(write)
-        // A failed commit must not reach the file later.
+        // If the write failed, drop this chunk from the buffer, so that a later flush does not write a commit that was reported as failed.
         if code != SQLITE_OK { bytes.removeLast(chunk.count) }
         return code
     }

@@ -8,8 +8,8 @@ import Synchronization
 package enum HeapTrimmer {
     private static let isTrimScheduled = Atomic(false)
 
-    /// Schedules one `malloc_trim`, which walks the whole heap, and so covers everything that is freed at about the same time. It blocks
-    /// other threads' allocations for 10 ms or more, so it waits until the process is nearly idle.
+    /// Schedules a `malloc_trim`, unless one is scheduled: one call covers the whole heap. The call blocks other threads' allocations for
+    /// 10 ms or more, so it waits until the process is nearly idle.
     package static func scheduleTrim() {
         guard !isTrimScheduled.exchange(true, ordering: .relaxed) else { return }
         DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(9)) { trimWhenIdle(after: IdleWait(cpuTime: cpuTime)) }
@@ -42,7 +42,7 @@ package struct IdleWait: Sendable {
         self.secondsLeft = secondsLeft
     }
 
-    /// Returns the remaining wait, or nil if it is over. `now` is the process's total CPU time.
+    /// Call this once a second with the process's total CPU time. Returns the remaining wait, or nil if the process is idle or time is up.
     package func remainingWait(afterSecondWith now: Duration) -> IdleWait? {
         now - cpuTime < Self.busyCPUTimePerSecond || secondsLeft <= 1 ? nil : IdleWait(cpuTime: now, secondsLeft: secondsLeft - 1)
     }

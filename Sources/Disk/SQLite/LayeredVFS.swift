@@ -1,8 +1,8 @@
 import DecreeCSQLite
 import Glibc
 
-/// SQLite's `unix` VFS with a `FileLayer` over its files. The properties are the VFS names for connections, or nil if this SQLite lacks
-/// that VFS.
+/// Registers variants of SQLite's `unix` VFS that wrap each file in a `FileLayer`. Each property is the name of one variant, for opening
+/// connections, or nil if this SQLite has no `unix` VFS.
 package enum LayeredVFS {
     package static let plain: String? = register("decree") { LayeredVFS.open($1, $2, $3, $4, pacing: nil) }
     package static let paced: String? = register("decree-paced") { LayeredVFS.open($1, $2, $3, $4, pacing: FileLayer.Pacing()) }

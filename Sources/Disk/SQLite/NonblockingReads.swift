@@ -10,23 +10,23 @@ package final class NonblockingReads {
     package enum Refusal: Hashable, Sendable {
         /// The page at this offset is being fetched from the disk.
         case pending(offset: Int64)
-        /// Only a blocking read will succeed, or report the error.
+        /// The read has to be repeated in blocking mode, to get either the data or the real error.
         case needsBlockingRead
     }
 
     private typealias Read = @convention(c) (Int32, UnsafeMutableRawPointer?, Int, Int) -> Int
 
-    /// The first refusal since `begin`.
+    /// Why the first read since `begin` was refused, or nil if none was.
     private var refusal: Refusal?
     private var pagesLeft = 0
-    /// Whether a missing page also prefetches its neighbours.
+    /// Whether the neighbouring pages are prefetched too when a read finds that its page is not in the kernel's cache.
     package var prefetchesNeighbours = true
     private var lastPrefetchWindow: Int?
 
     /// The prefetch size. A disk reads this much in hardly more time than one page.
     private static let prefetchWindowBytes = 64 << 10
-    /// How many more bytes this process may prefetch. Once prefetches would have filled memory, the files evidently don't fit, and
-    /// prefetching would only evict other pages.
+    /// How many more bytes this process may prefetch. Once it has prefetched as much as fits into memory, the files evidently don't fit,
+    /// and more prefetching would only evict other pages.
     private static let prefetchBudgetBytes = Atomic(0)
 
     private static let threadLocalKey: pthread_key_t = {
@@ -35,7 +35,7 @@ package final class NonblockingReads {
         return threadLocalKey
     }()
 
-    /// SQLite's name for the system call, and the original function. Nil if this SQLite reads in another way.
+    /// The name under which SQLite's VFS knows `pread`, and the function that the hook replaces. Nil if this SQLite reads in another way.
     private static let originalSystemCall: (name: String, read: Read)? = {
         guard let unix = sqlite3_vfs_find("unix"), unix.pointee.iVersion >= 3, let find = unix.pointee.xGetSystemCall else { return nil }
         return ["pread", "pread64"].lazy.compactMap { name in find(unix, name).map { (name, unsafeBitCast($0, to: Read.self)) } }.first
@@ -88,7 +88,7 @@ package final class NonblockingReads {
 
     private static func read(_ descriptor: Int32, into bytes: UnsafeMutableRawPointer?, count: Int, at offset: Int) -> Int {
         guard let current else { return originalSystemCall?.read(descriptor, bytes, count, offset) ?? -1 }
-        // After a short read, SQLite asks for the rest. tmpfs rejects the no-wait flag, with an error other than `EAGAIN`.
+        // SQLite itself continues a short read. On tmpfs the no-wait flag fails, with an error other than `EAGAIN`.
         let result = decree_read_without_waiting(descriptor, bytes, count, offset)
         // Linux 5.9 and 5.10 may return 0 although the file has the bytes. SQLite would treat that as the end of the file, and fill in
         // zeros.
@@ -99,7 +99,7 @@ package final class NonblockingReads {
         if result < 0, errno == EAGAIN {
             current.refuse(.pending(offset: Int64(offset)))
             current.prefetchNeighbours(offset, in: descriptor)
-            // Some kernels, such as Linux 6.1, fetch nothing for a read that they refuse.
+            // Request the page explicitly. Some kernels, such as Linux 6.1, don't start fetching it when they refuse a no-wait read.
             posix_fadvise(descriptor, offset, count, POSIX_FADV_WILLNEED)
         }
         return result

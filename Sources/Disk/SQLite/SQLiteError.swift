@@ -8,19 +8,19 @@ struct SQLiteError: CustomStringConvertible {
     /// `SQLITE_IOERR_SHMSIZE`: the index of the write-ahead log could not grow.
     private static let sharedMemorySize = SQLITE_IOERR | 19 << 8
 
-    /// `SQLITE_IOERR_DIR_FSYNC`.
+    /// `SQLITE_IOERR_DIR_FSYNC`: syncing a directory has failed.
     static let directorySync = SQLITE_IOERR | 5 << 8
     /// `SQLITE_IOERR_SHORT_READ`: the file ends early, and the rest of the buffer has zeros.
     static let shortRead = SQLITE_IOERR | 2 << 8
-    /// `SQLITE_IOERR_DATA`, which SQLite leaves to layers that check pages.
+    /// A page does not match its checksum. This is `SQLITE_IOERR_DATA`, which SQLite reserves for VFS layers that check pages.
     static let pageMismatch = SQLITE_IOERR | 32 << 8
-    /// `SQLITE_IOERR_VNODE`, which SQLite leaves to extensions. The `-shm` was wrong, which does not imply that the other files are
-    /// damaged.
+    /// The WAL index (`-shm`) is wrong, although the other files may be intact. This is `SQLITE_IOERR_VNODE`, which SQLite reserves for
+    /// extensions.
     static let indexMismatch = SQLITE_IOERR | 27 << 8
-    /// `SQLITE_IOERR_CONVPATH`, which SQLite uses only on Windows. SQLite made a call that `FileLayer` does not support, which does not
-    /// imply that the files are damaged.
+    /// SQLite made a call that `FileLayer` does not support, although the files may be intact. This reuses `SQLITE_IOERR_CONVPATH`, which
+    /// SQLite itself returns only on Windows.
     static let unsupportedCall = SQLITE_IOERR | 26 << 8
-    /// `SQLITE_IOERR_CORRUPTFS`: the disk can't read a sector. A statement reports that as `SQLITE_CORRUPT`, and other calls do not.
+    /// `SQLITE_IOERR_CORRUPTFS`: the disk can't read a sector. Only statements convert it to `SQLITE_CORRUPT`; other calls return it as is.
     private static let badSector = SQLITE_IOERR | 33 << 8
 
     /// SQLite's extended result code (<https://www.sqlite.org/rescode.html>).
@@ -43,7 +43,7 @@ struct SQLiteError: CustomStringConvertible {
 
     /// The error that a call on `database` has just returned.
     init(code: Int32, database: OpaquePointer?) {
-        // Read the system's own error before anything else. SQLite does not always keep it when a commit fails.
+        // Save `errno` before any other call. SQLite does not always record it when a commit fails.
         let last = errno
         let systemError = code == Self.write ? last : database.map(sqlite3_system_errno) ?? 0
         let detail = database.map { String(cString: sqlite3_errmsg($0)) }
@@ -59,7 +59,7 @@ struct SQLiteError: CustomStringConvertible {
         if code & 0xFF == SQLITE_CANTOPEN { descriptorShortage = DescriptorShortage(errorNumber: systemError) }
     }
 
-    /// Whether a view or index that a user added may be the cause: one that needs a newer SQLite, or a function that only the shell has.
+    /// Whether the error may be caused by a user's view or index that needs a newer SQLite, or a function that only the shell has.
     var mayBeFromUserSchemaObject: Bool {
         ["malformed database schema", "unknown function", "no such collation"].contains(where: message.hasPrefix)
     }
@@ -73,7 +73,7 @@ struct SQLiteError: CustomStringConvertible {
         case SQLITE_FULL: .full
         case SQLITE_CORRUPT, SQLITE_NOTADB: .damaged
         case SQLITE_IOERR where code == Self.pageMismatch || code == Self.badSector: .damaged
-        // All statements are our own, and fit the tables that the migrations made. If one fails like this, the file is damaged.
+        // Decree's own statements always satisfy the schema's constraints and types, so these errors mean that the file is damaged.
         case SQLITE_CONSTRAINT, SQLITE_MISMATCH: .damaged
         case SQLITE_ERROR: indicatesChangedSchema ? .damaged : .other
         case SQLITE_IOERR, SQLITE_CANTOPEN, SQLITE_READONLY, SQLITE_PERM, SQLITE_AUTH: .inputOutput
@@ -81,9 +81,9 @@ struct SQLiteError: CustomStringConvertible {
         }
     }
 
-    /// Whether a `SQLITE_ERROR` means that the schema was changed. That code also covers missing library features, limits, and a user's
-    /// view that blocks a migration, so only the message can tell. An unknown message does not count as damage, since a damaged table is
-    /// deleted.
+    /// Whether the message of a `SQLITE_ERROR` shows that the schema was changed. The code alone is ambiguous: it also covers missing
+    /// library features, limits, and a user's view that blocks a migration. An unknown message does not count, since a table that is judged
+    /// damaged gets deleted.
     private var indicatesChangedSchema: Bool {
         let starts: [String] = [
             "no such table", "no such column", "no such index", "no such view", "no such collation", "ambiguous column", "unknown function",

@@ -4,8 +4,8 @@ import DecreeCSQLite
 package enum SQLiteLibrary {
     static var version: String { String(cString: sqlite3_libversion()) }
 
-    /// Why the system's library can't be used, or nil if it can. The views use the operator `->>`, which an older SQLite reports as a
-    /// malformed file.
+    /// Why the system's SQLite library can't be used, or nil if it can. Decree's SQL views use the operator `->>`, so a library before 3.38
+    /// would report the files as malformed.
     package static var problem: String? {
         guard sqlite3_libversion_number() < 3_038_000 else { return nil }
         return "this system's SQLite \(version) is too old: install libsqlite3 3.38 or newer, "
@@ -16,7 +16,7 @@ package enum SQLiteLibrary {
     static let initializeOnce: Void = {
         // Memory statistics use one lock for all connections. Threads that open a thousand files would mostly wait for each other.
         _ = decree_sqlite3_count_no_memory()
-        // Each connection would preallocate 20 pages, and never free them.
+        // Turn off page preallocation. Otherwise each connection would allocate 20 pages and never free them.
         _ = decree_sqlite3_reserve_no_pages()
     }()
 }

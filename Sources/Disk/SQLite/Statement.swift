@@ -3,7 +3,7 @@ import DecreeCSQLite
 /// A prepared statement, which is finalized at the end of its lifetime. Parameters count from 1 and columns from 0, as in SQLite.
 package struct Statement: ~Copyable {
     private let pointer: OpaquePointer
-    /// The file that errors name.
+    /// The database's path, for error messages.
     package let path: String
 
     private static var transient: sqlite3_destructor_type { unsafeBitCast(-1, to: sqlite3_destructor_type.self) }
@@ -26,12 +26,12 @@ package struct Statement: ~Copyable {
         try bind(Int64(bitPattern: value), at: index)
     }
 
-    /// Binds NULL for nil.
+    /// Binds the number, or NULL if it is nil.
     package borrowing func bind(_ value: UInt64?, at index: Int32) throws(StorageError) {
         if let value { try bind(value, at: index) } else { try check(sqlite3_bind_null(pointer, index)) }
     }
 
-    /// Binds a copy of the text.
+    /// Binds a copy of the text to the parameter at `index`.
     package borrowing func bind(_ text: String, at index: Int32) throws(StorageError) {
         try check(sqlite3_bind_text(pointer, index, text, -1, Self.transient))
     }
@@ -74,7 +74,7 @@ package struct Statement: ~Copyable {
         reset()
     }
 
-    /// Runs the statement with these values for its parameters, from the parameter `first` on. The list costs an allocation.
+    /// Binds `values` to consecutive parameters starting at `first`, and runs the statement. The variadic list costs an allocation.
     package borrowing func run(with values: any Parameter..., from first: Int32 = 1) throws(StorageError) {
         for (offset, value) in values.enumerated() { try value.bind(to: self, at: first + Int32(offset)) }
         try run()
@@ -116,7 +116,7 @@ package struct Statement: ~Copyable {
         UInt64(bitPattern: integer(column))
     }
 
-    /// Reads a count. Returns nil if it is implausibly large, so that adding to the result can't overflow.
+    /// Reads a column as a count. Returns nil for an implausibly large value, so that callers can add to the result without overflow.
     package borrowing func count(_ column: Int32) -> UInt64? {
         let number = unsigned(column)
         return number < 1 << 62 ? number : nil

@@ -11,14 +11,15 @@ extension StorageError {
         if parts.last == "cluster.map" { parts.removeLast() }
         if parts.last?.hasPrefix("set-aside.") == true { parts.removeLast() }
         let path = (directory.hasPrefix("/") ? "/" : "./") + parts.joined(separator: "/")
-        // The operator's shell may be in another directory than the node.
+        // Make the path absolute, since the operator's shell may have another working directory than the node.
         guard let resolved = realpath(path, nil) else { return path }
         defer { free(resolved) }
         return String(cString: resolved)
     }
 
     private static func salvageCommand(from node: String) -> String {
-        // A service may write only into its own directory, and a container keeps only its volume.
+        // Put the copy beside the node's directory only if that is writable and on the same volume. A service may be confined to its own
+        // directory, and a container keeps only its volume.
         let fitsBeside = access(node + "/..", W_OK) == 0 && volume(of: node) == volume(of: node + "/..")
         let first = node + (fitsBeside ? ".salvaged" : "/node.salvaged")
         let target = (1...100).lazy.map { $0 == 1 ? first : "\(first)-\($0)" }.first { access($0, F_OK) != 0 } ?? first

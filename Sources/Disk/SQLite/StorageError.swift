@@ -11,7 +11,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case busy
         /// An unknown version of this software wrote the file.
         case newerVersion
-        /// What is on the disk is not what was written. A replica whose ledger is damaged must not vote.
+        /// The file's contents differ from what was written. A replica whose ledger is damaged must not vote.
         case damaged
         /// The disk is full.
         case full
@@ -27,16 +27,16 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     package let description: String
     /// Whether a ledger's pages or rows are damaged. Unlike a lost or outdated ledger, such a ledger may be repairable.
     package private(set) var isLedgerPageDamage = false
-    /// Whether the lack of space was detected in advance, so that no write failed.
+    /// Whether this is a lack of disk space that was detected in advance, before any write failed.
     package private(set) var wasDetectedInAdvance = false
 
-    /// The description without the advice, which follows a semicolon.
+    /// The part of `description` before the first semicolon: the cause, without the advice to the operator.
     package var cause: Substring { description.prefix { $0 != ";" } }
 
     /// Whether the error is about a file's contents, as opposed to a permission, a lock or a newer version.
     package var isAboutContents: Bool { kind == .damaged || kind == .foreign }
 
-    /// The advice that ends a message about the ledger at `path`, which may have lost what the replica promised or accepted.
+    /// Returns the operator's instructions for an error message about the ledger at `path`, which may have lost promises or entries.
     package static func mustNotVoteAdvice(_ path: String) -> String {
         let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "its directory"
         let replace = "decree replace --endpoint HOST:PORT --node NAME"
@@ -82,8 +82,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
 
     private static func causeAndAdvice(of error: SQLiteError) -> String {
         if let shortage = error.descriptorShortage { return "\(shortage)" }
-        // SQLite loses the cause of an error in one of its layers, so probe for it. Ask for several descriptors, since the failed call
-        // closed its files.
+        // Test for a shortage of file descriptors, since SQLite can lose an error's cause. Test for several, since the failed call has
+        // closed its own again.
         if let shortage = DescriptorShortage(needing: 4) { return "\(error), probably because \(shortage)" }
         return "\(error); check the disk and the file's permissions"
     }
@@ -99,7 +99,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
                 error.mayBeFromUserSchemaObject ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
             self.init(.damaged, "\(path) is damaged: \(error)\(hint)\(advice)")
             isLedgerPageDamage = !advice.isEmpty
-        // The failed connection deleted the companion files that it had created, so a few inodes may be free again.
+        // Suspect a lack of inodes even if a few are free, since the failed connection has deleted the companion files that it created.
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
         case .inputOutput where error.code == SQLiteError.indexMismatch: self.init(.inputOutput, "\(path): \(error); start again")

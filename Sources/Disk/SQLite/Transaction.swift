@@ -7,8 +7,8 @@ package struct Transaction: ~Copyable {
         self.database = database
     }
 
-    /// On return the transaction is in the write-ahead log, and synced if the connection's `synchronous` is `FULL`. If this throws, the transaction
-    /// is rolled back.
+    /// On return the transaction is in the write-ahead log, and synced if the connection's `synchronous` is `FULL`. If this throws, the
+    /// transaction is rolled back.
     package consuming func commit() throws(StorageError) {
         try database.commit()
     }

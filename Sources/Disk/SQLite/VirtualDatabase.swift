@@ -14,14 +14,14 @@ package final class VirtualDatabase {
     }
 
     private static let pageBytes: Int = LogLayout.pageBytes
-    /// The offsets of the header's write and read versions. If they are 2, SQLite looks for a `-wal`, whose commits the source already has.
+    /// The header offsets of the write and read version. A value of 2 would make SQLite look for a `-wal`, which `source` already includes.
     private static let formatVersionOffsets: [Int] = [18, 19]
     private static let uriParameter: String = "decree_pages"
 
     private let source: Source
     private var byteCount: Int
     private var writtenPages: [Int: [UInt8]] = [:]
-    /// The source's first error. SQLite may report it as damage, or ignore it.
+    /// The first error that `source` threw. It is kept because SQLite may misreport it as damage, or ignore it.
     private var failure: StorageError?
 
     private init(pageCount: Int, _ source: @escaping Source) {
@@ -51,7 +51,7 @@ package final class VirtualDatabase {
         return bytes
     }
 
-    /// Calls `body` with each page that the bytes at `offset` touch, their range within that page, and their range among the `count` bytes.
+    /// Splits an access of `count` bytes at `offset` by page. `body` gets each page number, and the ranges in that page and in the buffer.
     private func forEachPage(at offset: Int, count: Int, _ body: (Int, Range<Int>, Range<Int>) throws(StorageError) -> Void) -> Int32 {
         var done = 0
         while done < count {
@@ -115,7 +115,7 @@ package final class VirtualDatabase {
         _ path: UnsafePointer<CChar>?, _ file: UnsafeMutablePointer<sqlite3_file>?, flags: Int32, outFlags: UnsafeMutablePointer<Int32>?
     ) -> Int32 {
         guard let baseVFS, let file else { return SQLITE_CANTOPEN }
-        // A journal becomes a temporary file without a name.
+        // Open any other file, such as a journal, as an unnamed temporary file.
         guard flags & SQLITE_OPEN_MAIN_DB != 0 else {
             let temporary = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_DELETEONCLOSE | SQLITE_OPEN_TEMP_JOURNAL
             return baseVFS.pointee.xOpen(baseVFS, nil, file, temporary | SQLITE_OPEN_EXCLUSIVE, outFlags)

@@ -1,7 +1,7 @@
 /// Decides how long a file's writer sleeps after syncing a chunk, so that other syncs can use the disk.
 ///
-/// It sleeps three times as long as the sync took, but at most half a second in five seconds, the duration of a table's batch. So even a
-/// writer that is always busy loses little.
+/// The writer sleeps three times as long as the sync took, but for at most half a second in every five seconds (about the duration of one
+/// batch). So even a writer that is always busy loses little throughput.
 package struct WritePacer {
     package static let sleepMax = Duration.milliseconds(10)
     package static let window = Duration.seconds(5)

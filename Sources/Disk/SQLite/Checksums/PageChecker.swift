@@ -11,14 +11,14 @@ final class PageChecker {
     private static let framesPerRead = 16
 
     private let checksums: PageChecksums
-    /// Set from the beginning of a checkpoint until its first read.
+    /// Whether a checkpoint has begun and has not read anything yet.
     var isCheckpointBeginning = false
     var isLogOpen = false
-    /// The commit that is being written to the write-ahead log.
+    /// The commit that is being written to the write-ahead log: the index of its last frame, and the database's size in pages after it.
     private var preparedCommit: (index: Int, pageCount: Int)?
     /// The frame that was read last. A checkpoint writes each page right after reading its frame.
     private var lastReadFrame: Int?
-    /// Set between a checkpoint's truncation and its sync. A checkpoint truncates the file only if it copied all frames.
+    /// Whether a checkpoint has truncated the database file, which shows that it copied all frames, and has not synced it yet.
     private var isCheckpointComplete = false
 
     init(_ checksums: PageChecksums) { self.checksums = checksums }
@@ -28,7 +28,7 @@ final class PageChecker {
     func readFile(into bytes: UnsafeMutableRawBufferPointer, at offset: Int, _ read: Read) -> Int32 {
         let (index, start) = offset.quotientAndRemainder(dividingBy: Self.pageBytes)
         if start == 0, bytes.count == Self.pageBytes { return readPage(index + 1, into: bytes, read) }
-        // SQLite reads the header's change counter on its own. That decides only whether it keeps its cache, so it is not checked.
+        // Don't check SQLite's separate read of the header's change counter. The counter only decides whether SQLite keeps its cache.
         if index == 0, start > 0 { return read(bytes, offset) }
         guard start + bytes.count <= Self.pageBytes else { return reportMismatch("its header names another page size") }
         return readPart(from: start, into: bytes) { readPage(index + 1, into: $0, read) }
@@ -49,7 +49,7 @@ final class PageChecker {
     private func readPage(_ page: Int, into bytes: UnsafeMutableRawBufferPointer, _ read: Read) -> Int32 {
         let code = read(bytes, (page - 1) * Self.pageBytes)
         guard code == SQLITE_OK || code == SQLiteError.shortRead && page <= checksums.pageCount else { return code }
-        // Skip the check: this read has no lock against checkpoints. It only makes SQLite open the write-ahead log and reread the page.
+        // Don't check this first read of page 1, which can race with a checkpoint. SQLite then opens the write-ahead log and rereads it.
         if page == 1, !isLogOpen, bytes[19] == 2 { return code }
         let checksum = PageChecksum.of(UnsafeRawBufferPointer(bytes), page: page)
         if checksums.map.withLock({ $0.recordRead(of: page, checksum: checksum) }) { return code }
@@ -107,8 +107,8 @@ final class PageChecker {
         return code
     }
 
-    /// Verifies all frames before a checkpoint copies any. Stopping at a bad frame would leave half a commit in the file, whereas not
-    /// starting leaves an older state, from which the ledger can be replayed.
+    /// Verifies all frames before a checkpoint copies the first. A checkpoint that stopped at a bad frame would leave half a commit in the
+    /// file. One that never starts leaves an older, consistent state, onto which the Paxos log can be replayed.
     private func checkUncopiedFrames(_ read: Read) -> Int32 {
         let (start, versions) = checksums.map.withLock { $0.uncheckpointedFrames }
         return withUnsafeTemporaryAllocation(byteCount: Self.framesPerRead * LogLayout.frameBytes, alignment: 8) { chunk in
@@ -149,7 +149,8 @@ final class PageChecker {
             ? SQLITE_OK : reportMismatch("another program has changed its -wal")
     }
 
-    /// Makes a commit's checksums durable before its last frame is written. So any program may checkpoint the commit, even after a crash.
+    /// Makes a commit's page checksums durable before its last frame is written, so that any program can safely checkpoint that commit,
+    /// even after a crash.
     private func prepareCommit(through index: Int, pageCount: Int) -> Int32 {
         preparedCommit = (index, pageCount)
         let versions = checksums.map.withLock { $0.uncommittedVersions(through: index) }
@@ -171,7 +172,7 @@ final class PageChecker {
         checksums.store.withLock { $0?.commit() }
     }
 
-    /// Records that SQLite restarts the log. It does that only after a complete checkpoint, which may have been another program's.
+    /// Records that SQLite restarts the write-ahead log. That implies a complete checkpoint, possibly by another program.
     private func restartLog() -> Int32 {
         Self.code { () throws(StorageError) in
             try checksums.recordFullCheckpoint()

@@ -1,6 +1,6 @@
 import DecreeHashing
 
-/// One version of a page.
+/// One version of a database page, identified by the page's number and the checksum of its contents.
 package struct PageVersion: Hashable, Sendable {
     /// The page number, counted from 1.
     package let page: UInt32
@@ -50,7 +50,7 @@ package struct PageMap: Sendable {
             if stored[page - 1] == PageChecksum.unknown { stored[page - 1] = checksum }
             if stored[page - 1] == checksum { return true }
         }
-        // Another program's checkpoint may have copied a frame.
+        // Also accept the checksum of an uncheckpointed frame, since another program's checkpoint may have copied it into the file.
         for frame in frames[checkpointedFrameCount...].reversed() where frame.version.page == page {
             if frame.version.checksum == checksum { return true }
             if frame.isCheckpointed { break }
@@ -58,12 +58,12 @@ package struct PageMap: Sendable {
         return false
     }
 
-    /// Whether no checkpoint, of this process or another, can be changing the page.
+    /// Whether the page has no pending frame in the write-ahead log, so that no checkpoint of any process can be changing it.
     func isPageStable(_ page: Int) -> Bool {
         page <= min(pageCount, stored.count) && !frames[checkpointedFrameCount...].contains { $0.version.page == page }
     }
 
-    /// Records a write of a database that has no write-ahead log.
+    /// Records the checksum of a page that was written directly to the file, in a database without a write-ahead log.
     mutating func recordWrite(of page: Int, checksum: UInt32) {
         store(checksum, of: page)
         pageCount = stored.count
@@ -76,7 +76,7 @@ package struct PageMap: Sendable {
 
     // MARK: The write-ahead log
 
-    /// The page version in a frame, or nil if this process knows of no such frame.
+    /// Returns the page number and checksum of a write-ahead log frame, or nil if this process knows of no such frame.
     func frame(_ index: Int) -> PageVersion? { index < frames.count ? frames[index].version : nil }
 
     /// Records a written frame. Returns false if another program changed the write-ahead log.
@@ -86,7 +86,7 @@ package struct PageMap: Sendable {
         return true
     }
 
-    /// The frames that the next checkpoint may copy, and the index of the first.
+    /// The committed frames that the next checkpoint may copy, and the index of the first of them.
     var uncheckpointedFrames: (start: Int, versions: [PageVersion]) {
         let start =
             frames[checkpointedFrameCount..<committedFrameCount].lastIndex(where: \.isCheckpointed).map { $0 + 1 } ?? checkpointedFrameCount
@@ -126,13 +126,13 @@ package struct PageMap: Sendable {
 }
 
 extension [UInt32] {
-    /// Updates a database's checksums with the pages of one or more commits.
+    /// Updates this list of page checksums with the pages that one or more commits have written.
     package mutating func apply(_ versions: some Sequence<PageVersion>, pageCount: Int) {
         resize(toPages: pageCount)
         for version in versions where indices.contains(Int(version.page) - 1) { self[Int(version.page) - 1] = version.checksum }
     }
 
-    /// Resizes the list, with unknown checksums for new pages. SQLite never writes its lock-byte page, so that one stays unknown.
+    /// Resizes the list, and marks the checksums of new pages as unknown. That of the lock-byte page stays so: SQLite never writes it.
     fileprivate mutating func resize(toPages pageCount: Int) {
         if pageCount < count { removeLast(count - pageCount) }
         append(contentsOf: repeatElement(PageChecksum.unknown, count: pageCount - count))

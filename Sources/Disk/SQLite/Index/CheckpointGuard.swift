@@ -1,11 +1,11 @@
 import DecreeCSQLite
 
-/// Prevents all other connections from checkpointing or restarting a write-ahead log. They would trust a damaged `-shm`, and lose commits
-/// (docs/internals/files.md, rule 1).
+/// Prevents all other connections from checkpointing or restarting a write-ahead log (WAL). They would trust a damaged WAL index (`-shm`),
+/// and lose commits (docs/internals/files.md, rule 1).
 ///
-/// SQLite needs the first read lock exclusively to copy frames, and all the others to restart the log. So this guard holds the first and
-/// the last one in shared mode, and yields them only to its own connection. Readers have three locks left, and rebuilding the index skips
-/// busy ones.
+/// SQLite has five read locks. A checkpoint needs the first exclusively, and a restart needs all the others. So this guard holds the first
+/// and the last in shared mode, and releases them only for its own connection. Readers can use the other three, and a rebuild of the index
+/// skips busy locks.
 struct CheckpointGuard {
     /// Calls `xShmLock` of the underlying file.
     typealias Lock = (_ first: Int32, _ count: Int32, _ flags: Int32) -> Int32
@@ -17,14 +17,14 @@ struct CheckpointGuard {
     private var heldLocks: Int32 = 0
     private var heldExclusivelyBySQLite: Int32 = 0
 
-    /// Carries out SQLite's call of `xShmLock`.
+    /// Handles SQLite's call of `xShmLock`, which takes or releases `count` locks of the WAL index, starting at lock `first`.
     mutating func perform(_ first: Int32, count: Int32, flags: Int32, _ lock: Lock) -> Int32 {
         let locks = Self.mask(first, count: count)
         if heldLocks & locks != 0 {
-            // Skip the call: a connection's shared locks are not counted, so SQLite's unlock would drop the guard's lock.
+            // Don't forward a call for a shared lock that the guard holds. Such locks are not counted, so SQLite's unlock would drop it.
             if flags & SQLITE_SHM_SHARED != 0 { return SQLITE_OK }
-            // Yield the lock only while the write or checkpoint lock keeps others out. Without them, SQLite is beginning a read, and will
-            // take another lock.
+            // Give up the guard's lock only while this connection holds the write or checkpoint lock, which keeps others out. Otherwise
+            // SQLite is only beginning a read, and will try another read lock.
             guard heldExclusivelyBySQLite & Self.writeAndCheckpointLocks != 0 else { return SQLITE_BUSY }
             release(locks, lock)
         }
@@ -35,7 +35,7 @@ struct CheckpointGuard {
         return code
     }
 
-    /// Releases the guard's locks. SQLite's VFS does not, if a connection unmaps the index while the process has other connections.
+    /// Releases the guard's locks. SQLite's VFS would keep them when a connection unmaps the index while the process has other connections.
     mutating func releaseAll(_ lock: Lock) { release(Self.guardedLocks, lock) }
 
     /// Takes the guarded locks that are not held. If a reader briefly holds one exclusively, the connection's next call tries again.

@@ -2,12 +2,14 @@ import DecreeCSQLite
 
 package enum LogIndexVerdict: Sendable {
     case intact
-    /// The log has a commit after the index's last one. A killed writer also leaves this state, if another program keeps the index open.
+    /// The write-ahead log ends with a commit that its index lacks. This also happens if a writer is killed while another program has the
+    /// index open.
     case lacksCommit
     case damaged
 }
 
-/// Compares a whole `-shm` with its `-wal`, for a tool that hands the database to a program without an `IndexChecker`.
+/// Compares a whole WAL index (`-shm`) with its `-wal`. A tool does this before it hands the database to a program that does not check the
+/// index itself.
 ///
 /// It only reads, and uses SQLite's own descriptors, since closing another one would drop SQLite's locks. The connection is in a read
 /// transaction. So a writer can append frames meanwhile, but can restart the log only if all frames are in the database file.
@@ -30,10 +32,10 @@ struct IndexAudit {
         (self.database, self.file, self.log) = (database, file, log)
     }
 
-    /// Runs the audit. An index without a valid header counts as intact, since SQLite rebuilds it. So does one that can't be mapped, since
-    /// SQLite ignores it.
+    /// Runs the audit. An index counts as intact if it has no valid header, since SQLite then rebuilds it, or if it can't be mapped, since
+    /// SQLite then ignores it.
     mutating func run() throws(StorageError) -> LogIndexVerdict {
-        guard map(region: 0) else { return .intact }
+        guard mapWALIndex(region: 0) else { return .intact }
         for _ in 0..<Self.attemptsMax {
             let checkpointedFrameCount = index.checkpointedFrameCount
             guard let header = index.header else { continue }
@@ -46,7 +48,7 @@ struct IndexAudit {
         return .intact
     }
 
-    private mutating func map(region: Int) -> Bool {
+    private mutating func mapWALIndex(region: Int) -> Bool {
         var address: UnsafeMutableRawPointer?
         let code = file.pointee.pMethods.pointee.xShmMap(file, Int32(region), Int32(LogIndex.regionBytes), 0, &address)
         guard code == SQLITE_OK || code == SQLITE_READONLY, let address else { return false }
@@ -61,12 +63,12 @@ struct IndexAudit {
                 try read(log, LogLayout.frameHeaderBytes, at: LogLayout.offset(ofFrame: frame)).withUnsafeBytes(LogLayout.FrameHeader.init))
             guard frames[frame].salt == header.salt, frames[frame].page > 0 else { return false }
         }
-        guard (0...LogIndex.region(ofFrame: frames.count - 1)).allSatisfy({ map(region: $0) }) else { return false }
+        guard (0...LogIndex.region(ofFrame: frames.count - 1)).allSatisfy({ mapWALIndex(region: $0) }) else { return false }
         guard index.findsNewestFrames(of: frames.map(\.page), from: checkpointedFrameCount) else { return false }
         return try databaseFileContains(first: checkpointedFrameCount, of: frames)
     }
 
-    /// Whether the database file has the first `count` frames. A checkpoint skips a frame if its page has a later frame, or was truncated.
+    /// Whether the first `count` frames are checkpointed. Like a checkpoint, it skips frames whose page was rewritten or truncated later.
     private func databaseFileContains(first count: Int, of frames: [LogLayout.FrameHeader]) throws(StorageError) -> Bool {
         var seen: Set<UInt32> = []
         var pageCount = Int.max

@@ -5,11 +5,12 @@ import Synchronization
 ///
 /// SQLite trusts that index of the write-ahead log. With a wrong one it reads an older version of a page, which has valid checksums, or
 /// restarts the log before all frames are in the database file. So this class intercepts one connection's calls, and checks each of
-/// SQLite's choices against `LogFrames`. A transaction's *snapshot* is the index's header at its start. Methods return SQLite result codes.
+/// SQLite's choices against `LogFrames`. A transaction's *snapshot* is the index's header at its start. Methods return SQLite result
+/// codes.
 final class IndexChecker {
     typealias Read = (UnsafeMutableRawBufferPointer, _ offset: Int) -> Int32
 
-    /// If set, an index mismatch is reported as a checksum mismatch: the replica closes, and the process keeps running.
+    /// The table's page checksums, if any. An index mismatch is recorded there, so that only the replica closes and not the process.
     private let checksums: PageChecksums?
     private let log: LogFrames
     private let readFile: Read
@@ -21,7 +22,7 @@ final class IndexChecker {
     private var isCheckpointing = false
     /// The frame that was read last. A checkpoint writes each page right after reading its frame.
     private var lastReadFrame: Int?
-    /// The first of its own uncommitted frames that the writer ignored. Ignoring one is correct only after a rollback.
+    /// The first uncommitted frame of this transaction that SQLite has skipped in a read. Skipping is correct only after a rollback.
     private var firstIgnoredFrame = Int.max
 
     init(checksums: PageChecksums?, readFile: @escaping Read, readLog: @escaping Read) {
@@ -35,7 +36,7 @@ final class IndexChecker {
 
     func recordMapping(ofRegion number: Int, at address: UnsafeMutableRawPointer) { index.add(region: number, at: address) }
 
-    /// Call this before SQLite unmaps the index. It closes the log next, so this clears the snapshot, which stops all reads of the log.
+    /// Call this before SQLite unmaps the WAL index. It stops all further reads of the write-ahead log, which SQLite closes next.
     func willUnmap() {
         // Invalidate the index again, since another thread's commit may have made its header valid.
         if isDamaged { index.invalidate() }
@@ -43,8 +44,8 @@ final class IndexChecker {
         snapshot = nil
     }
 
-    /// Whether the index finds all the frames that this process knows. It reads no file, so it is also false if an earlier process copied
-    /// some of them.
+    /// Whether the WAL index correctly lists all frames that this process knows of. No file is read, so the result is also false if an
+    /// earlier process has checkpointed some of those frames.
     var isIndexConsistent: Bool {
         let known = log.state.withLock { $0 }
         guard let header = index.header, let salt = known.salt, known.committedFrameCount > 0 else { return true }
@@ -55,18 +56,18 @@ final class IndexChecker {
             && index.findsNewestFrames(of: known.frames.prefix(known.committedFrameCount).map(\.page), from: checkpointedFrameCount)
     }
 
-    /// The number of frames after which SQLite appends. Nil if it has yet to rebuild the index.
+    /// The number of frames in the write-ahead log according to its index, or nil if SQLite has yet to rebuild the index.
     var frameCount: Int? { index.header?.frameCount }
 
     func invalidateIndex() { index.invalidate() }
 
-    /// Call this when SQLite has taken a read lock. SQLite retries if the header changes around this call, so the header that is read here
-    /// is its snapshot.
+    /// Call this when SQLite has taken a read lock. It records the index's header as the transaction's snapshot. That is accurate, since
+    /// SQLite retries if the header changes around this call.
     func beginReading() -> Int32 {
         let known = log.state.withLock { (salt: $0.salt, frameCount: $0.committedFrameCount) }
         snapshot = index.header
         guard let snapshot, let salt = known.salt, known.frameCount > 0 else { return SQLITE_OK }
-        // Check for an outdated header now: it causes no read if the connection has cached the pages of that time.
+        // Check for an outdated header now. The checks of reads would miss it if the connection has the old pages in its cache.
         if snapshot.salt == salt { return snapshot.frameCount < known.frameCount ? reportMismatch() : SQLITE_OK }
         if LogLayout.isSalt(snapshot.salt, laterThan: salt) { return SQLITE_OK }
         let (code, inFile) = NonblockingReads.allowingBlocking(saltOfLog)
@@ -81,7 +82,7 @@ final class IndexChecker {
     func endWriting() {
         let header = index.header
         log.state.withLock { $0.commit(frameCount: header?.salt == $0.salt ? header?.frameCount ?? 0 : 0) }
-        // A read transaction that stays open sees its own commit.
+        // If a read transaction stays open after its own commit, advance its snapshot to include that commit.
         if exchange(&hasWritten, with: false), snapshot != nil { snapshot = header }
         isWriting = false
         firstIgnoredFrame = .max
@@ -100,7 +101,7 @@ final class IndexChecker {
 
     // MARK: Reads
 
-    /// Checks a read from the database file. It is correct only if the log has no frame of that page in this snapshot, or an identical one.
+    /// Checks that SQLite was right to read this page from the database file: the snapshot has no WAL frame for it, or an identical one.
     func didReadFile(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
         let (number, start) = offset.quotientAndRemainder(dividingBy: LogLayout.pageBytes)
         guard let snapshot, start + bytes.count <= LogLayout.pageBytes else { return SQLITE_OK }
@@ -112,7 +113,7 @@ final class IndexChecker {
         }
         if isOvertaken { return reportMismatch() }
         guard let uncheckpointedFrames else { return SQLITE_OK }
-        // Another program's checkpoint may have copied the frame. The log may even have been restarted since.
+        // Accept the read if another program has checkpointed the frame: then the contents match, or the log has been restarted since.
         let (code, isSame) = compare(bytes, withFrame: uncheckpointedFrames, from: start)
         return isSame || code != SQLITE_OK || index.header?.salt != snapshot.salt ? code : reportMismatch()
     }
@@ -135,8 +136,8 @@ final class IndexChecker {
         return isRight ? SQLITE_OK : reportMismatch()
     }
 
-    /// Returns the frame from which SQLite should read `page`. SQLite does not tell its VFS about a rollback, so a writer may skip its
-    /// uncommitted frames, as long as it does not then append after them.
+    /// Returns the frame from which SQLite should read `page`. `chosen` is the frame that it did pick. A writer is allowed to skip its own
+    /// uncommitted frames, since a rollback is invisible to the VFS, but it must not then append after them.
     private func expectedFrame(of page: UInt32, having chosen: Int?, _ state: LogFrames.State, _ snapshot: LogIndex.Header) -> (
         frame: Int?, isOvertaken: Bool
     ) {
@@ -178,21 +179,21 @@ final class IndexChecker {
 
     func writeFile(at offset: Int, _ write: () -> Int32) -> Int32 {
         guard let frame = lastReadFrame.take() else { return write() }
-        // The checkpoint's lock keeps the log from being restarted.
+        // Check that the checkpoint writes the frame to the right page. Its lock prevents a restart, so `frame` is still valid.
         guard log.state.withLock({ Int($0.frames[frame].page) }) == offset / LogLayout.pageBytes + 1 else { return reportMismatch() }
         let code = write()
         if code == SQLITE_OK { log.state.withLock { $0.recordCopy(ofFrame: frame) } }
         return code
     }
 
-    /// Checks that all frames are in the database file, since SQLite is about to drop them. `salt` is nil if it truncates the log.
+    /// Checks that all frames are checkpointed before SQLite discards them. `salt` is the log's new salt, or nil for a truncation.
     func willRestartLog(salt: UInt64?) -> Int32 {
         if isDamaged { return reportMismatch() }
         let (former, uncheckpointedFrames) = log.state.withLock { ($0.salt, $0.uncheckpointedFrames) }
         if !uncheckpointedFrames.isEmpty {
             let (code, inFile) = saltOfLog()
             guard code == SQLITE_OK else { return code }
-            // If the salt differs, another program has already dropped them.
+            // Check the frames only if the log still has the old salt. Otherwise another program has already discarded them.
             if inFile == former, case let code = verifyFramesAreCheckpointed(uncheckpointedFrames), code != SQLITE_OK { return code }
         }
         log.state.withLock { $0.restart(salt: salt) }
@@ -215,13 +216,13 @@ final class IndexChecker {
 
     // MARK: The log itself
 
-    /// Reads the headers of the snapshot's frames that an earlier process or another program wrote.
+    /// Loads the headers of the frames in this transaction's snapshot that another process has written, so that they can be checked too.
     private func loadUnknownFrameHeaders() -> Int32 {
         if isDamaged { return reportMismatch() }
         guard let snapshot, snapshot.frameCount > 0 else { return SQLITE_OK }
         while true {
             let (knownCount, version) = log.state.withLock { ($0.salt == snapshot.salt ? $0.frames.count : 0, $0.version) }
-            // If the log was restarted, the whole snapshot is in the database file.
+            // Stop if all frames are known, or if the log was restarted: all frames of the snapshot are then in the database file.
             guard knownCount < snapshot.frameCount, index.header?.salt == snapshot.salt else { return SQLITE_OK }
             var headers: [LogLayout.FrameHeader] = []
             for frame in knownCount..<snapshot.frameCount {

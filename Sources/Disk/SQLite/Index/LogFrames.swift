@@ -6,7 +6,7 @@ final class LogFrames: Sendable {
         let page: UInt32
         /// For a commit frame, the size of the database in pages. Otherwise 0.
         let pageCount: UInt32
-        /// The index of the previous frame of the same page, or -1.
+        /// The index of the previous frame that holds the same database page, or -1 if there is none.
         fileprivate let previous: Int32
         /// Whether a checkpoint of this process wrote the frame into the database file.
         var isCheckpointed = false
@@ -17,7 +17,7 @@ final class LogFrames: Sendable {
         private(set) var salt: UInt64?
         private(set) var frames: [Frame] = []
         private(set) var committedFrameCount = 0
-        /// Incremented on each change, so that a thread can read the log without the lock, and then detect a concurrent change.
+        /// A change counter. A thread can read the write-ahead log's file without holding the lock, and then compare it to detect a change.
         private(set) var version = 0
         private var newestFrameByPage: [UInt32: Int32] = [:]
 
@@ -60,7 +60,7 @@ final class LogFrames: Sendable {
             return (frame < 0 ? nil : frame, isOvertaken)
         }
 
-        /// The frames that the database file still needs, and that no checkpoint of this process has copied.
+        /// The newest committed frame of each page, unless this process has checkpointed it or the page was truncated away.
         var uncheckpointedFrames: [(frame: Int, page: UInt32)] {
             guard let pageCount = frames.prefix(committedFrameCount).last?.pageCount else { return [] }
             return (0..<committedFrameCount).compactMap { index in
@@ -73,7 +73,7 @@ final class LogFrames: Sendable {
         }
     }
 
-    /// If a long reader made the log grow beyond this many frames, their memory is freed when the log restarts.
+    /// If a long-running reader made the log grow beyond this many frames, the memory for tracking them is freed when the log restarts.
     private static let framesKeptMax = 16_384
 
     /// The known frames. Never wait for the disk under this lock, since event loops take it.

@@ -1,7 +1,7 @@
 /// One connection's view of the `-shm`, in which SQLite looks up which frame of the write-ahead log has a page. Other threads and programs
 /// write it concurrently. Format: <https://www.sqlite.org/walformat.html#the_wal_index_file_format>.
 struct LogIndex {
-    /// The state of the log as one transaction sees it.
+    /// The header of the WAL index. It identifies the state of the write-ahead log that a transaction sees.
     struct Header: Equatable {
         /// Changes whenever the log is restarted.
         let salt: UInt64
@@ -15,10 +15,10 @@ struct LogIndex {
     static let regionBytes = 32_768
 
     private static let headerWords = 12
-    /// Two copies of the header, and the state of checkpoints, precede the page numbers.
+    /// The number of 32-bit words before the first page number: two copies of the header, and the checkpoint information.
     private static let prefixWords = 34
     private static let pageWordsPerRegion = 4096
-    /// A region's page numbers are followed by a hash table of them.
+    /// The number of slots in each region's hash table, which follows the region's page numbers and maps a page to its frame.
     private static let hashSlotsPerRegion = 8192
     private static let hashFactor = 383
 
@@ -42,7 +42,7 @@ struct LogIndex {
         }
     }
 
-    /// The page that SQLite expects in this frame. Nil if it has not mapped that part.
+    /// Returns the page number that the index records for this frame, or nil if that region of the index is not mapped.
     func page(ofFrame frame: Int) -> UInt32? {
         let (number, word) = (Self.prefixWords + frame).quotientAndRemainder(dividingBy: Self.pageWordsPerRegion)
         return number < regions.count ? regions[number]?[word] : nil
@@ -53,7 +53,7 @@ struct LogIndex {
 
     static func region(ofFrame frame: Int) -> Int { (prefixWords + frame) / pageWordsPerRegion }
 
-    /// Whether SQLite finds the newest frame of each page, among the frames from `first` on. `pages` has the true page of each frame.
+    /// Whether the index leads to the newest frame of each page, for the frames from `first` on. `pages` lists each frame's actual page.
     func findsNewestFrames(of pages: [UInt32], from first: Int) -> Bool {
         var seen: Set<UInt32> = []
         return pages.indices.dropFirst(first).reversed().allSatisfy { frame in
@@ -78,8 +78,8 @@ struct LogIndex {
         return nil
     }
 
-    /// Makes the next transaction of any program rebuild the index from the log. Only the header's checksum is cleared: a writer that found
-    /// a different frame count there would overwrite committed frames.
+    /// Makes the next transaction of any program rebuild the index from the log. It clears only the header's checksum, because a changed
+    /// frame count could make a concurrent writer overwrite committed frames.
     func invalidate() {
         guard let words = regions.first ?? nil else { return }
         (words + Self.headerWords - 2).update(repeating: 0, count: 2)

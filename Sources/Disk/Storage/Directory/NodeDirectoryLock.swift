@@ -3,8 +3,8 @@ import Glibc
 
 /// Keeps other processes out of a node's directory, for as long as this value lives, or until it is released.
 ///
-/// The lock is on the directory itself, since a file can be deleted. The file `LOCK` has the process ID and is locked too: the manual's
-/// commands wait for that lock, and a network file system shares only the locks of files with other machines.
+/// It locks the directory itself, since a lock file could be deleted. It also locks the file `LOCK`, which holds the process ID: shell
+/// commands in the manual wait for that lock, and a network file system shares only locks on files with other machines.
 package final class NodeDirectoryLock: Sendable {
     /// The locked file descriptors of the directory and of its `LOCK` file. Either is left out if it could not be opened.
     private let descriptors: [Int32]
@@ -17,8 +17,8 @@ package final class NodeDirectoryLock: Sendable {
 
     /// Locks the directory exclusively, and creates it if needed. On a full disk it gets space by deleting the placeholder file `RESERVE`.
     package init(directory: String) throws(StorageError) {
-        // Refuse an unsuitable SQLite library here, since no writer can bypass this place: every program that changes a node's directory
-        // takes this lock first, even one that embeds a node.
+        // Check the SQLite library here because no writer can skip this code: every program that changes a node's directory, even one that
+        // embeds a node, takes this lock first.
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, problem) }
         try FileSystem().makeDirectory(directory)
         let (path, reserve) = (directory + "/LOCK", DiskReserve.path(in: directory))
@@ -32,7 +32,7 @@ package final class NodeDirectoryLock: Sendable {
         let line = Array("\(getpid())\n".utf8)
         guard let file = descriptors.last, ftruncate(file, 0) != 0 || pwrite(file, line, line.count, 0) != line.count else { return }
         guard Self.lastErrorIsDiskFull else { throw FileSystem.errnoError("write", path) }
-        // Go on without the process ID, and free space for the writes that follow.
+        // The disk is full. Continue without recording the process ID, and delete the reserve file to free space for later writes.
         unlink(reserve)
     }
 
@@ -50,7 +50,7 @@ package final class NodeDirectoryLock: Sendable {
         for descriptor in descriptors { close(descriptor) }
     }
 
-    /// Locks the directory and then its `LOCK` file, and returns their descriptors. In that order, a refused process creates no `LOCK`.
+    /// Locks the directory and then its `LOCK` file, and returns their descriptors. In this order, a refused process creates no file.
     private static func lock(_ directory: String, as mode: Int32, advice: String, openFile: () -> Int32) throws(StorageError) -> [Int32] {
         var descriptors: [Int32] = []
         func add(_ descriptor: Int32, _ path: String, isOptional: Bool) throws(StorageError) {

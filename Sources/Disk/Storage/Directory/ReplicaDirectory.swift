@@ -28,16 +28,16 @@ package struct ReplicaDirectory: Hashable, Sendable {
         self.createsReplicaAsWitness = createsReplicaAsWitness
     }
 
-    /// Whether the ledger file is missing or empty although the directory has a table file or the ledger's `-end` file (`LedgerEndMarker`). That
-    /// proves that the ledger was lost, since a replica syncs its ledger before it creates either.
+    /// Whether the ledger file is missing or empty although the directory has a table file or the ledger's `-end` file (`LedgerEndMarker`).
+    /// That proves that the ledger was lost, since a replica syncs its ledger before it creates either.
     package static func hasLostLedger(_ directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: ledgerPath(directory)) ?? 0 == 0 else { return false }
         if try fileSystem.byteCount(of: endMarkerPath(ofLedger: ledgerPath(directory))) != nil { return true }
         return try TableFiles(directory, fileSystem).hasOrHadTableFile()
     }
 
-    /// Zeroes the checksum of the WAL index (`-shm`), so that SQLite rebuilds the index from the log. By itself SQLite does so only if no
-    /// other program has the file open, and an outdated index would hide commits. Opening the `-shm` here drops no lock, since this process
+    /// Zeroes the checksum of the WAL index (`-shm`), so that SQLite rebuilds the index. An outdated index would hide commits, and SQLite
+    /// rebuilds it unprompted only if no other program has the file open. Opening the `-shm` here drops no POSIX lock, since this process
     /// has no connection yet.
     static func invalidateWALIndex(of path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let headerChecksum: Range<UInt64> = 40..<48

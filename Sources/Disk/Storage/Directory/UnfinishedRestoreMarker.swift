@@ -45,8 +45,8 @@ package struct UnfinishedRestoreMarker {
     package init(directory: String) throws(StorageError) {
         path = "\(directory)/\(Self.fileName)"
         self.directory = directory
-        // An error in listing the directory must be thrown here. The earlier check, `fileBlockingRestore`, takes such a directory for
-        // empty, although it may hold a node's files.
+        // Throw if the directory can't be listed. The earlier check, `fileBlockingRestore`, treats such a directory as empty, although it
+        // may hold a node's files.
         if try fileSystem.sortedDirectoryEntries(of: directory).contains(Self.fileName) { try deleteUnfinishedRestore() }
         try fileSystem.write(Array("decree restore has not finished here: run it again.\n".utf8), to: path, at: 0)
         try fileSystem.sync(path)

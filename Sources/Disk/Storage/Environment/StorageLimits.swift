@@ -4,11 +4,11 @@ package struct StorageLimits: Hashable, Sendable {
     /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the file's write-ahead log.
     package var ledgerFramesPerCheckpoint = DatabaseKind.ledger.walFramesPerCheckpoint
     package var tableFramesPerCheckpoint = DatabaseKind.table.walFramesPerCheckpoint
-    /// The length limit of the write-ahead log, which a long-running read transaction makes grow. At this many frames, and with less free
-    /// disk space than `freeBytesMinForWALGrowth`, writes wait until that transaction ends.
+    /// The length limit of the ledger's write-ahead log, in frames. A long-running reader makes that log grow. Once it is this long and
+    /// free disk space is below `freeBytesMinForWALGrowth`, writes wait until the reader has finished.
     package var ledgerWALFramesMax = 16_384
     package var tableWALFramesMax = 65_536
-    /// With less free disk space, writes wait rather than extend a write-ahead log that a reader has made too long. Nil means twice
+    /// The free disk space below which writes wait rather than extend a write-ahead log that a reader has made too long. Nil means twice
     /// `diskReserveBytes`, which leaves the other shards enough space to keep writing.
     package var freeBytesMinForWALGrowth: UInt64?
     /// The delay before a table retries a batch of writes that an open read transaction has blocked. Each attempt also waits for that
@@ -24,7 +24,7 @@ package struct StorageLimits: Hashable, Sendable {
     package var rowCacheBytesMax = 64 << 20
     /// The size up to which SQLite's page cache may grow while a table writes a batch, even beyond the table's share of the `CacheBudget`.
     package var batchPageCacheBytesMax = DatabaseKind.table.pageCacheBytes
-    /// The base size of SQLite's page cache while a table writes a batch. Each change of an index adds to it, since it can touch any page.
+    /// The minimum size of SQLite's page cache while a table writes a batch. It grows with each index change, which can touch any page.
     package var batchPageCacheBytesMin = 2 << 20
     /// The most database pages that a read command may fetch from the kernel while it runs on the event loop. The default takes about 50
     /// µs. With 0, the event loop answers only from this process's caches.
@@ -38,8 +38,8 @@ package struct StorageLimits: Hashable, Sendable {
     package var logReplayChunkEntriesMax = 16_384
     /// The maximum total size of the Paxos log. Beyond it, the ledger compacts even entries that a slow follower still needs.
     package var logBytesMax = 256 << 20
-    /// The range of slot counts for one step of log compaction. A commit compacts the log only if at least `lowerBound` slots can be
-    /// removed. A step that also deletes their rows deletes at most `upperBound` rows.
+    /// The fewest and the most slots in one step of log compaction. A commit compacts the log only if at least `lowerBound` slots can be
+    /// removed. `upperBound` limits only a step that also deletes their rows.
     package var slotsPerCompactionStep = 256...1024
     /// The number of slots in a log segment, the unit in which the ledger reuses row ids. An existing ledger keeps the number that it was
     /// created with.
@@ -54,18 +54,18 @@ package struct StorageLimits: Hashable, Sendable {
     package var diskReserveBytes: UInt64 = 64 << 20
     var diskReserve: DiskReserve { DiskReserve(byteCount: diskReserveBytes) }
 
-    /// A table's file is closed once the scrub, the background check of its pages, has made this many passes with no write in between. If
-    /// this is set, an idle ledger also truncates its write-ahead log. With nil neither happens.
+    /// The number of scrub passes (background checks of all pages) without a write after which a table's file is closed. If it is set, an
+    /// idle ledger also truncates its write-ahead log. Nil turns both off.
     package var scrubPassesBeforeIdleTableCloses: Int?
     /// Whether a starting node closes each table's file right after opening it, to save memory. A table with a long write-ahead log stays
     /// open.
     package var closesTableFileAfterStartup = false
-    /// Whether a table writes to its file for log entries without a command, such as a new leader's no-op. If not, they wait in memory for
-    /// the next command, so that an election does not reopen an idle table's closed file.
+    /// Whether log entries without a command, such as a new leader's no-op, make a table write to its file. If not, they stay in memory
+    /// until the next command, so that an election does not reopen an idle table's closed file.
     package var flushesTableForNoOpEntries = true
 
-    /// How often, during the delay between two batches, a table checks whether clients have stopped writing. If they have, it writes its
-    /// pending changes early. With 1, it notices only a pause that lasts the whole delay.
+    /// How many times per batch delay a table checks whether clients have stopped writing, in which case it writes its batch early. With 1,
+    /// it notices only a pause that lasts the whole delay.
     package var writePauseChecksPerBatchDelay = 1
 
     /// With more replicas than this, idle tables are closed, since their open files would be most of the node's memory.

@@ -25,13 +25,12 @@ final class TableCacheShare: Sendable {
 
     private let budget: CacheBudget
     private let state = Mutex(State())
-    /// Whether the table was read or written since the last call of `tryRenewShare`.
     private let wasUsedSinceRenewal = Atomic(false)
     private let isRenewalScheduled = Atomic(false)
 
     static let renewalInterval = TimeSpan.milliseconds(1000)
-    /// A table that was not accessed for this many calls of `tryRenewShare` gives up its cache memory. A small table does so after one
-    /// call, since a node may have a thousand others that need the memory.
+    /// The number of `tryRenewShare` calls without an access after which a table gives up its cache memory. A small table gives it up after
+    /// only one call, since a node may have a thousand other tables that need the memory.
     private static let renewalsWithoutUseMax = 120
 
     init(of budget: CacheBudget) { self.budget = budget }
@@ -52,7 +51,7 @@ final class TableCacheShare: Sendable {
         state.withLock { state in
             let small = max(budget.bytesPerCacheKind / 64, 1)
             state.renewalsSinceLastUse = wasUsedSinceRenewal.exchange(false, ordering: .relaxed) ? 0 : state.renewalsSinceLastUse + 1
-            // Let a large table keep its caches even while it is idle, unless other tables need the memory. They would take long to refill.
+            // Let a large idle table keep its caches unless other tables need the memory, since the caches would take long to refill.
             let isUncontested: Bool =
                 fileBytes > 4 * budget.bytesPerCacheKind
                 && budget.totalRequestedBytes.load(ordering: .relaxed) <= state.requestedBytesPerCache + 4 * small

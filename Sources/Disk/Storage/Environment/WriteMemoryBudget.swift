@@ -39,8 +39,8 @@ package final class WriteMemoryBudget: Sendable {
     /// adds a replica to the node.
     package var bytesPerReplica: Int { max(bytesForAllReplicas / replicaCount, Self.bytesPerReplicaMin) }
 
-    /// A smaller share for a replica, for limits that are set once and can't shrink later. It assumes at least `assumedReplicaCountMin`
-    /// replicas, which leaves memory for those that shard splits will add.
+    /// A conservative share for one replica, for limits that are fixed once set. It assumes at least `assumedReplicaCountMin` replicas,
+    /// which leaves memory for the replicas that shard splits will add.
     package var bytesPerReplicaAllowingForSplits: Int {
         min(bytesPerReplica, max(bytesForAllReplicas / Self.assumedReplicaCountMin, Self.bytesPerReplicaMin))
     }

@@ -77,7 +77,7 @@ extension FileSystem {
             let isFine: Bool =
                 decree_write_back(descriptor, start, windowBytes, 0) == 0
                 && (start == 0 || decree_write_back(descriptor, max(start - windowBytes, 0), min(start, windowBytes), 1) == 0)
-            // Ignore only that a sandbox lacks this system call. A write error must be thrown here, since a later sync won't report it.
+            // Ignore the errors of a sandbox that lacks this system call. Throw a write error now, since no later sync reports it.
             guard isFine || [ENOSYS, EPERM, EINVAL].contains(errno) else { throw Self.errnoError("write", path) }
         }
     }

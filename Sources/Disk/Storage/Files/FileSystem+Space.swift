@@ -41,7 +41,7 @@ extension FileSystem {
         let descriptor = open(database + "-shm", O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, status.st_mode & 0o777)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
-        // Each SQLite connection holds a shared lock on byte 128. If there is none, truncate the file, as the first connection would.
+        // Each SQLite connection holds a shared lock on byte 128. If nobody holds one, truncate the file, as the first connection would.
         var lock = flock(l_type: Int16(F_WRLCK), l_whence: Int16(SEEK_SET), l_start: 128, l_len: 1, l_pid: 0)
         guard fcntl(descriptor, F_SETLK, &lock) == 0, ftruncate(descriptor, 0) == 0 else { return }
         _ = fchown(descriptor, status.st_uid, status.st_gid)

@@ -9,7 +9,8 @@ struct FileSystem: StorageFileSystem {
         // Sync the parent even if the directory existed before. The process that made it may have ended before it synced the name.
         let parent = Self.parentDirectory(of: path)
         guard access(parent, R_OK) != 0 else { return try syncDirectory(parent) }
-        // An unreadable parent can't be opened for `fsync`, so sync everything. If it is not writable either, we did not create the entry.
+        // The parent is unreadable and can't be opened for `fsync`, so sync all file systems. Skip that if the parent is not writable
+        // either, since this process can't have created the directory then.
         if access(parent, W_OK) == 0 { Glibc.sync() }
     }
 

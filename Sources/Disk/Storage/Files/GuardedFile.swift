@@ -10,8 +10,8 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     private let file: Mutex<File?>
     /// The function that opens the file again at its next use. It is nil unless the file was closed temporarily.
     private let reopener = Mutex<Reopener?>(nil)
-    /// Limits how often a read on an event loop retries when it finds `file` locked. Such reads hold this mutex while they try, so they
-    /// queue here, and find `file` locked only if the store's own thread has it.
+    /// Limits how often a read on an event loop retries when `file` is locked. Such reads hold this mutex throughout, so they wait for each
+    /// other here, and `file` is locked for them only if the store's own thread holds it.
     private let lockRetryBudget = Mutex(LockRetryBudget())
     private let closingFlag = Atomic(false)
     /// Set by the first failed operation, after which no other one runs. To go on would be unsafe: a sync that succeeds after a failed one
@@ -54,8 +54,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     /// failed. `isCrowded` tells `body` that the mutex is so contended that retries are suspended.
     func performIfLockIsFree<Result: Sendable>(mayRetry: Bool, _ body: (inout File, _ isCrowded: Bool) -> Result?) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
-        // Below, a file that is being closed counts as unavailable. Its table may already have dropped unwritten changes from memory, and a
-        // read would miss them.
+        // Treat a file that is being closed as unavailable. Its table may already have dropped unwritten changes, which a read would miss.
         return lockRetryBudget.withLock { retries in
             let retriesMax = mayRetry ? retries.grantRetries() : 0
             let isCrowded = mayRetry && retriesMax == 0

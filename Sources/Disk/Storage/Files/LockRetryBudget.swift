@@ -1,6 +1,6 @@
 /// Limits how often an event loop spins on a table's mutex in order to answer a read itself. Spinning lets reads of cached keys overtake
-/// reads that wait for the disk. But if nearly all reads need the disk, it only keeps the loop from serving its sockets. So each read adds
-/// one retry to a budget, and unsuccessful retries are subtracted from it.
+/// reads that wait for the disk. But if nearly all reads need the disk, spinning only keeps the loop from serving its sockets. So each read
+/// adds one retry to the budget, and each unsuccessful retry subtracts one.
 package struct LockRetryBudget {
     package static let retriesPerReadMax = 200
     private static let accumulatedRetriesMax = 64 * retriesPerReadMax

@@ -6,7 +6,7 @@ package import DecreeSQLite
 package protocol StorageFileSystem: Sendable {
     /// Makes a directory if there is none. Its name is durable on return.
     func makeDirectory(_ path: String) throws(StorageError)
-    /// All names in a directory, in no order.
+    /// Returns the names of all entries in a directory, unsorted.
     func names(in directory: String) throws(StorageError) -> [String]
     /// Writes a file's bytes back unchanged. That marks its pages as dirty, so that the next `sync` writes them even if an earlier sync has
     /// failed. Returns false if there is no such file.
@@ -41,8 +41,8 @@ package protocol StorageFileSystem: Sendable {
     /// Truncates a file to zero bytes, and keeps its inode. The change is durable on return. A missing file is not an error.
     func empty(_ path: String) throws(StorageError)
     func sync(_ path: String) throws(StorageError)
-    /// Starts the writeback of the last few MiB before `end` in a growing file, and waits for that of the few MiB before them. This makes
-    /// nothing durable, but keeps the next `sync` short. One long sync would delay the syncs of all ledgers.
+    /// Starts writing back the last few MiB before `end` in a growing file, and waits until the few MiB before those are written. This
+    /// makes nothing durable, but keeps the next `sync` short. One long sync would delay the syncs of all ledgers.
     func startWriteback(_ path: String, upTo end: UInt64) throws(StorageError)
     /// Renames `path` to `other`, and replaces any file there. The new name is durable after `syncDirectory` of the directory of `other`.
     func rename(_ path: String, to other: String) throws(StorageError)

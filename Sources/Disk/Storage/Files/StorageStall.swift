@@ -6,7 +6,6 @@ package enum StallCause: Hashable, Sendable {
     case lockedByOtherProgram([LockHolder])
     /// A reader keeps a transaction open, so the write-ahead log can't restart and has reached its size limit.
     case longRunningReader([LockHolder])
-    /// The disk is full.
     case diskFull
 }
 

@@ -7,12 +7,12 @@ import DecreeSQLite
 /// by a power loss. But if the disk has flipped a bit in the middle, SQLite silently loses synced commits. So this parser reads on to the
 /// end. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
 struct WriteAheadLog {
-    /// The first frame that SQLite will not accept, counted from 1; 0 is the header.
+    /// The number of the first frame that SQLite will reject, counted from 1. It is 0 if the header is bad.
     private(set) var firstBadFrame: Int?
     /// Whether a commit frame lies at or after the first bad frame. SQLite would silently drop that transaction.
     private(set) var hasCommitAfterBadFrame = false
-    /// Whether a valid frame of a later transaction follows the first bad frame. In a file that syncs each commit, such as a ledger, this
-    /// proves that the bad frame had been synced. So it was damaged afterwards, and not torn by a crash.
+    /// Whether a synced commit is damaged: a valid frame of a later transaction follows the first bad frame. In a file that syncs each
+    /// commit, such as a ledger, this proves that the bad frame was damaged after its sync, and not torn by a crash.
     private(set) var hasDamagedSyncedCommit = false
     /// Whether leftover frames follow the last commit that SQLite will accept. If they stayed, SQLite's new frames would mix with them.
     private(set) var hasTornTail = false
@@ -24,16 +24,16 @@ struct WriteAheadLog {
     private(set) var committedFrameCount = 0
     /// The number of frames written since SQLite last restarted the WAL. Frames after them are leftovers from before that restart.
     private(set) var frameCountSinceRestart = 0
-    /// The number of frames up to the last intact commit, even if bad frames precede it. Nil if the page number of such a bad frame is
-    /// unknown, since an outdated version of that page would then look intact.
+    /// The number of frames up to the last intact commit, including any bad frames before it. Nil if it is unknown which page such a bad
+    /// frame held, since an outdated version of that page would then look intact.
     private(set) var salvageableFrameCount: Int? = 0
     /// For each bad frame, by index: the page number recomputed from its checksum. It is right if only the stored number is damaged.
     private(set) var recomputedPageByBadFrame: [Int: Int] = [:]
     private var hasFrameOfUnknownPage = false
     private var hasZeroHeader = false
 
-    /// Like `hasCommitAfterBadFrame`, but false if the header is all zeros. That is no loss in a table's write-ahead log: Decree's VFS
-    /// (`FileLayer`) zeroes the header on purpose, after a complete checkpoint and before it truncates the file.
+    /// Whether a table's write-ahead log has commits that SQLite would drop. An all-zero header does not count as a loss: `FileLayer`
+    /// zeroes the header on purpose, after a complete checkpoint and before it truncates the file.
     var hasUnrecoverableTableCommits: Bool { hasCommitAfterBadFrame && !hasZeroHeader }
 
     /// The frames that SQLite will accept.
@@ -95,8 +95,8 @@ struct WriteAheadLog {
             salts = header.dropFirst(16).prefix(8)
             checksumSeedCandidates = [stored]
         } else {
-            // Count a bad header as damage. It can't be a torn write if frames follow it, since SQLite syncs the header first. `readFrame`
-            // then takes the salts from the frames, which repeat them.
+            // Count a bad header as damage. If frames follow, it can't be a torn write, since SQLite syncs the header first. `readFrame`
+            // then gets the salts from the frames, each of which has a copy.
             firstBadFrame = 0
         }
     }
@@ -111,7 +111,7 @@ struct WriteAheadLog {
         // If the header was bad, take the salts from the first frame in which they are not zero. A zeroed sector that has destroyed the
         // header also covers the first frame's salts.
         if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
-        // Tolerate one flipped bit in the salts. One salt is random, so a frame from before the WAL's restart differs in more bits.
+        // Tolerate one flipped bit in the salts. One salt is random, so a leftover frame from before a restart differs in more bits.
         let wrongBitCount = salts.map { zip($0, found).reduce(0) { $0 + ($1.0 ^ $1.1).nonzeroBitCount } }
         let isOfThisLog = wrongBitCount ?? .max <= 1
         let computed = checksumSeedCandidates.map { link in
@@ -136,8 +136,8 @@ struct WriteAheadLog {
         wasPreviousFrameCommit = isCommit
     }
 
-    /// Works out which page a bad frame may belong to. If its salts are intact, the damage is either before them, in the page number, or
-    /// after them. In the first case the number can be recomputed from the checksum, provided that the previous frame is intact.
+    /// Works out which page a bad frame may belong to. If its salts are intact, either the stored page number is damaged or the bytes after
+    /// the salts are. In the first case the number can be recomputed from the checksum, provided that the previous frame is intact.
     private mutating func recordBadFrame(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum, hasOwnSalts: Bool) {
         if hasOwnSalts, frames.count == 1, firstBadFrame == 0 { return hasFrameOfUnknownPage = !isIntactDespiteBadHeader(frame, stored) }
         guard hasOwnSalts, let seed = checksumSeedCandidates.first, checksumSeedCandidates.count == 1 else {
@@ -148,8 +148,8 @@ struct WriteAheadLog {
         recomputedPageByBadFrame[frames.count - 1] = Int(page)
     }
 
-    /// Checks the first frame although the WAL header, which seeds its checksum, is damaged. All header fields but the checkpoint count are
-    /// constant or repeated in the frame, so half of the checksum can still be verified.
+    /// Whether the first frame is intact although the WAL header, which seeds its checksum, is damaged. Half of the checksum can still be
+    /// verified, since all header fields except the checkpoint count are constant or repeated in the frame.
     private func isIntactDespiteBadHeader(_ frame: ArraySlice<UInt8>, _ stored: FrameChecksum) -> Bool {
         var seed = FrameChecksum()
         seed.add([0x37, 0x7F, 0x06, hasBigEndianChecksums ? 0x83 : 0x82, 0, 0x2D, 0xE2, 0x18], isBigEndian: hasBigEndianChecksums)
@@ -181,7 +181,8 @@ private struct FrameChecksum: Equatable {
         }
     }
 
-    /// Runs the checksum backwards: returns the first word of the eight bytes that, followed by `bytes`, lead from `seed` to this checksum.
+    /// Inverts the checksum to recover a lost word. Given that `seed`, eight unknown bytes and then `bytes` produce this checksum, returns
+    /// the first four of the unknown bytes as a word.
     func solveForFirstWord(before bytes: ArraySlice<UInt8>, seed: FrameChecksum, isBigEndian: Bool) -> UInt32 {
         func word(_ number: UInt32) -> UInt32 { isBigEndian ? number : number.byteSwapped }
         var (first, second) = (firstWord, secondWord)

@@ -14,9 +14,9 @@ struct LedgerEndMarker: Hashable, Sendable {
 
     let incarnation: Incarnation
     var position: LedgerPosition
-    /// A lower bound for `chosenUpTo` in the ledger's main file, without its `-wal`: the value at the last complete checkpoint.
+    /// The ledger's `chosenUpTo` at its last complete checkpoint. The main file, even without its `-wal`, has at least this value.
     var checkpointedChosenUpTo: Slot
-    /// Whether the ledger stopped committing after this was written, so that `position` is exact for the boot that it names.
+    /// Whether this marker is the last of its boot. The ledger committed nothing after it, so `position` is exact for that boot.
     var isFinal: Bool = false
 
     /// Reads the ledger's `-end` file. Returns nil if that file is missing or damaged.
@@ -37,13 +37,13 @@ struct LedgerEndMarker: Hashable, Sendable {
         return isIntact ? endMarker : nil
     }
 
-    /// Returns the highest slot that the replica can have accepted, or nil unless this marker is the last one of the boot in `identity`. A
-    /// repair uses it to rule out that unreadable rows held accepted entries beyond that slot.
+    /// Returns the highest slot that the replica can have accepted, or nil unless this is the final marker of the boot in `identity`. A
+    /// repair then knows that unreadable rows held no accepted entry beyond that slot.
     func knownLastSlot(of identity: ReplicaIdentity) -> Slot? {
         isFinal && incarnation == identity.incarnation && position.bootCount == identity.boot.count ? position.lastSlot : nil
     }
 
-    /// Passes the encoded mark, with its checksum, to `body`. The buffer is on the stack, since this runs for each commit.
+    /// Passes the encoded marker, with its checksum, to `body`. The buffer is on the stack, since this runs for each commit.
     fileprivate func withBytes(_ body: (UnsafeRawBufferPointer) -> Void) {
         withUnsafeTemporaryAllocation(of: UInt64.self, capacity: Self.wordCount) { words in
             words.initialize(repeating: 0)

@@ -8,8 +8,8 @@ struct SnapshotInstallRecord: Sendable {
     let configurationHistory: ConfigurationHistory
     /// The generation number in the name of the new table file. That file must already exist and be durable.
     let tableGeneration: UInt64
-    /// Whether the snapshot came from a peer. Only a peer's snapshot can show that the group has admitted this replica as a member, since
-    /// its own snapshots contain nothing that its ledger does not know.
+    /// Whether the snapshot came from a peer. Only then can it show that the group has admitted this replica as a member. The replica's own
+    /// snapshots contain nothing that its ledger lacks.
     let isFromPeer: Bool
 }
 
@@ -24,14 +24,14 @@ extension LedgerFile {
         var next = acceptor
         next.tableGeneration = adoption.tableGeneration
         next.chosenUpTo = max(next.chosenUpTo, adoption.slot)
-        // Compact the log up to the snapshot's slot. This replica may hold entries there that it accepted but that were never chosen, and
-        // they must not pass for chosen ones now.
+        // Compact the log up to the snapshot's slot. This replica may have accepted entries in those slots that were never chosen, and they
+        // must not be mistaken for chosen ones now.
         if adoption.slot > next.compactedUpTo {
             next.compactedUpTo = adoption.slot
             next.lastCompactedEntryStamp = max(next.lastCompactedEntryStamp, adoption.lastEntryStamp)
         }
-        // Become a member only if the snapshot lists this replica as a learner. A replica that is listed as a voter, but is no member
-        // according to its own ledger, has lost its promises and must not vote.
+        // Become a member only if the snapshot lists this replica as a non-voting learner. If it is listed as a voter although its own
+        // ledger says that it is not a member, it has lost its promises and must not vote.
         if adoption.isFromPeer, let member = adoption.configurationHistory.configurations.last?.configuration.member(identity.node),
             member.incarnation == identity.incarnation, !member.isVoter
         {

@@ -7,7 +7,6 @@ extension LedgerFile {
     struct LogChunk {
         var entries: [SlottedEntry] = []
         var damagedSlot: Slot?
-        /// Whether the read ended at a slot that has no row.
         var endsAtGap = false
     }
 

@@ -22,7 +22,6 @@ struct LedgerFile: ~Copyable {
     private var walLimit: WALLimit
     var walTrimmer: WALTrimmer
     private var scrub = LedgerScrub()
-    /// The connection's commit count when the write-ahead log was last truncated.
     private var commitCountAtWALTruncation = 0
 
     /// The contents of a newly created ledger.
@@ -43,7 +42,8 @@ struct LedgerFile: ~Copyable {
         case existing(lastSlot: Slot, checkpointedChosenUpTo: Slot)
     }
 
-    /// Opens or creates the ledger, and increments its count of boots. `startNumber` is a random number, never 0, that identifies this boot.
+    /// Opens or creates the ledger, and increments its count of boots. `startNumber` is a random number, never 0, that identifies this
+    /// boot.
     init(
         path: String, environment: StorageEnvironment, owner: ReplicaOwner, start: OpenMode, startNumber: UInt32,
         nodeNames: [NodeID: String] = [:]

@@ -1,8 +1,8 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// Checks all rows of the log for damage in the background, a few at a time and in a loop. Nothing else reads the rows of compacted entries
-/// before they are overwritten, and by then damage to them can't be told from the loss of an accepted entry.
+/// Continually checks all rows of the log for damage in the background, a few at a time. Nothing else reads the rows of compacted entries
+/// until they are overwritten, and at that point a damaged one would look like the loss of an accepted entry.
 struct LedgerScrub {
     private static let rowsPerStep: Int = 256
     private static let bytesPerStep: Int = 128 << 10
@@ -17,7 +17,7 @@ struct LedgerScrub {
     private var nextRowID: Int64 = 0
     private var stepsToSkip: Int = 0
 
-    /// Checks the next rows. Throws if a page or a compacted row is damaged. Rows of live segments are checked by whoever reads them.
+    /// Checks the next few rows, and throws if a page or a compacted row is damaged. Uncompacted rows are verified when they are read.
     mutating func step(_ connection: borrowing Connection, _ segmentMap: LogSegmentMap) throws(StorageError) {
         guard stepsToSkip == 0 else { return stepsToSkip -= 1 }
         let rows = try connection.prepare(Self.selectSQL)

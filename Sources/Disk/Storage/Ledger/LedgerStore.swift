@@ -25,9 +25,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         /// The replica's table. On a full disk the ledger tells it to flush, since log entries can be deleted only once the table holds
         /// them durably.
         weak var table: (any TableMaintenanceHooks)?
-        /// Whether anything was committed since the last maintenance run.
         var hasCommittedSinceMaintenance = false
-        /// The total duration of the commits since the last maintenance run.
         var commitTimeSinceMaintenance = TimeSpan.zero
         var logOverrunBytesRequested = 0
         var maintenanceRunCount = 0
@@ -51,12 +49,12 @@ package final class LedgerStore: LedgerPort, Sendable {
     private static let maintenanceInterval = TimeSpan.milliseconds(250)
     /// While nothing is committed, the delay between maintenance runs doubles up to this limit.
     private static let maintenanceIntervalMax = TimeSpan.milliseconds(4000)
-    /// The short delays between maintenance runs while compaction has a backlog. `idle` applies after several runs without a commit, or on
-    /// a full disk after one such run. Otherwise `busy` applies.
+    /// The delays between maintenance runs while compaction is behind. `idle` applies after several runs without a commit (after one, on a
+    /// full disk), and `busy` otherwise.
     private static let maintenanceDelaysDuringBacklog = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
-    /// While compaction has a backlog, the next maintenance run waits this many times as long as the commits since the last run took, up to
-    /// `maintenanceInterval`. Backing off under load keeps maintenance from delaying commits, and from releasing free pages that a busy log
-    /// soon needs again.
+    /// While compaction is behind, the delay before the next maintenance run is the time spent in commits since the last run, times this
+    /// factor, up to `maintenanceInterval`. So under load, maintenance neither delays commits nor releases free pages that the log soon
+    /// needs again.
     private static let maintenanceBackoffFactor: Int64 = 8
     /// Once in this many maintenance runs, the ledger checks that its files were not deleted or replaced. If the disk is full, it then also
     /// tells the table to flush, so that the log can be compacted.
@@ -225,8 +223,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             state.commitTimeSinceMaintenance = state.commitTimeSinceMaintenance + time
             guard state.maintenanceDelay > Self.maintenanceInterval else { return false }
             state.maintenanceDelay = Self.maintenanceInterval
-            // The ledger has been idle and has checked its files only rarely. Make the next maintenance run check that they were not
-            // deleted meanwhile.
+            // Make the next maintenance run check that the ledger's files still exist, since it rarely checked while the ledger was idle.
             state.maintenanceRunCount = Self.maintenanceRunsPerReplacementCheck - 1
             return true
         }
@@ -268,8 +265,8 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
         if let hasFreeSpace { reportSpaceChange(hasFreeSpace: hasFreeSpace) }
         crowded?.flushAndCheckpoint()
-        // Tell the table to look for the marker file with which `decree verify` reports damage. The ledger's timer does this, since an idle
-        // table's own timers may sleep for minutes.
+        // Tell the table to look for a damage marker file from `decree verify`. The ledger's timer triggers this, because an idle table's
+        // own timers may not fire for minutes.
         if checksFiles { state.withLock { $0.table }?.verifyIfMarkedAsDamaged() }
         let extraBytes: Int = state.withLock {
             $0.freeSpaceMonitor.hasFreeSpace ? min($0.logOverrunBytesRequested, Int(clamping: (free ?? 0) / 4)) : 0
@@ -292,8 +289,7 @@ package final class LedgerStore: LedgerPort, Sendable {
                     || isLongIdle && !hasMore && file.compaction.hasVacuumedSinceCheckpoint)
             if truncatesWALWhenIdle && isLongIdle && !hasMore || isIdle && file.isWALOvergrown { try file.truncateWAL() }
             if file.compaction.diskHasFreeSpace { try file.walTrimmer.recordBaselineSize() }
-            // Drop any index that a person has added to the ledger. It has to happen here because the ledger stays open, unlike a table,
-            // which drops such indexes when it reopens after another program's commit.
+            // Drop any index that a user has added to the ledger. A table does that when it reopens, but the ledger stays open.
             if checksFiles, !isIdle { try ManualSchemaAdditions.dropIfAny(file.connection) }
             if stallCause == nil { try file.scrubStep() }
             if isIdle, !hasMore { file.connection.releaseCache() }

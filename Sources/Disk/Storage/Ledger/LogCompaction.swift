@@ -5,7 +5,6 @@ import DecreeSQLite
 /// Decides how far the Paxos log may be compacted, and tracks the size of the ledger file that holds it.
 struct LogCompaction {
     let slotsPerStep: ClosedRange<Int>
-    /// The newest slot whose row was found damaged.
     var newestDamagedSlot = Slot.none
     /// Whether the disk has free space. On a full disk, compacted rows are deleted immediately, and free pages are vacuumed as soon as the
     /// ledger is idle.
@@ -19,8 +18,8 @@ struct LogCompaction {
     private var pageCount = 0
     private var freePageCount = 0
 
-    /// The row ids that new entries are currently overwriting, and the size of the longest old row among them. It is set only if the old
-    /// rows average at least a quarter of a page. `deleteLeftoverRow` then deletes them one by one.
+    /// The row ids that new entries are overwriting now, and the size of the longest old row there. It is nil unless those old rows average
+    /// at least a quarter of a page, in which case `deleteLeftoverRow` deletes them one by one.
     var longRowsBeingOverwritten: (places: Range<Int64>, rowBytesMax: Int)?
 
     /// Whether an incremental vacuum has run since the last checkpoint. The file shrinks only at the next checkpoint.
@@ -34,8 +33,8 @@ struct LogCompaction {
     /// meanwhile.
     static let vacuumDurationMax = TimeSpan.milliseconds(1)
     static let payloadBytesPerStepMax = 1 << 20
-    /// The payload sizes of the old rows that `deleteLongLeftoverRows` deletes. Shorter rows waste little space, and deleting longer
-    /// ones would delay the commit.
+    /// The range of payload sizes for which `deleteLongLeftoverRows` deletes an old row. Shorter rows waste little space, and deleting
+    /// longer ones would delay the commit.
     static let payloadSizesToDeleteBeforeReuse: ClosedRange<Int64> = 256...(16 << 10)
 
     init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(StorageError) {
@@ -64,11 +63,11 @@ struct LogCompaction {
 
     var hasFreePages: Bool { freePageCount > 0 }
 
-    /// Whether the ledger has so many free pages that a vacuum should return some to the file system. Fewer are left for new rows to reuse.
+    /// Whether the ledger has enough free pages for a vacuum to return some to the file system. A smaller number is kept for new rows.
     var hasEnoughFreePagesToVacuum: Bool { freePageCount > max(Self.freePagesKeptByVacuum, pageCount / 4) }
 
-    /// Returns the slot up to which the log may be compacted, normally the one that the replica has requested. If the log is too large and
-    /// has no compacted rows left to delete (`hasDead`), it is the last chosen slot that the table holds durably.
+    /// Returns the slot up to which the log may be compacted. Normally that is the slot that the replica has requested. But if the log is
+    /// too large and has no compacted rows left to delete, it is the last chosen slot that the table holds durably.
     func lastCompactableSlot(chosenUpTo: Slot, hasLeftoverRows hasDead: Bool) -> Slot {
         let durable = min(tableDurableUpTo, chosenUpTo)
         return isLogTooLarge && !hasDead ? durable : min(max(compactionRequestedUpTo, newestDamagedSlot), durable)
@@ -93,7 +92,7 @@ extension AcceptorRow {
 /// Compaction of the log (ADR 12). Compacting only advances `compactedUpTo`, as part of a commit that happens anyway. The old rows stay
 /// until new rows overwrite them. They are deleted, a few at a time, only if disk space is low or far too many of them remain.
 extension LedgerFile {
-    /// Returns the next step of log compaction, or nil if fewer than `slotCountMin` slots can be compacted. When space is low, one will do.
+    /// Returns the next step of log compaction, or nil if fewer than `slotCountMin` slots (one, if space is low) can be compacted.
     borrowing func nextCompactionStepIfDue(slotCountMin atLeast: Int, alongside entries: [SlottedEntry] = []) throws(StorageError)
         -> CompactionStep?
     {
@@ -102,7 +101,7 @@ extension LedgerFile {
         guard end > acceptor.compactedUpTo,
             acceptor.compactedUpTo.distance(to: end) >= (compaction.mustReclaimSpace ? 1 : atLeast)
         else { return nil }
-        // An oversized log loses even entries that peers may still need. Keep such a step small, so that it drops no more than necessary.
+        // Keep the step small if the log is oversized, since compaction then drops even entries that peers may still need.
         return try makeCompactionStep(through: compaction.isLogTooLarge ? min(end, lastSlotCompactableInOneStep(alongside: entries)) : end)
     }
 
@@ -132,8 +131,8 @@ extension LedgerFile {
         return start.advanced(by: Int(last - segmentMap.rowID(of: start, in: segment)))
     }
 
-    /// Returns the last row id in `range` that one compaction step can cover, counting rows and bytes from the start of `range`. The limits
-    /// grow with the `entries` that the same commit writes.
+    /// Returns the last row id that a single compaction step reaches, if it starts at the beginning of `range` and keeps to its limits on
+    /// rows and bytes. Those limits grow with the `entries` that the same commit writes.
     private borrowing func lastRowIDCompactableInOneStep(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(StorageError)
         -> Int64
     {
@@ -152,8 +151,8 @@ extension LedgerFile {
         return range.upperBound - 1
     }
 
-    /// Deletes some compacted rows, few enough not to delay a commit. Before it commits, the caller must write `next` and `segmentMap`,
-    /// which record that these rows are compacted.
+    /// Deletes a few compacted rows, within the caller's transaction. Before it commits, the caller must write the acceptor row `next` and
+    /// `segmentMap`, which record that these rows are compacted.
     borrowing func deleteSomeLeftoverRows(
         _ segmentMap: inout LogSegmentMap, _ next: AcceptorRow, alongside entries: [SlottedEntry] = []
     ) throws(StorageError) {
@@ -164,8 +163,8 @@ extension LedgerFile {
         if last + 1 == dead.upperBound { segmentMap.recordRowsDeleted(dead, compactedUpTo: next.compactedUpTo) }
     }
 
-    /// The log reuses the row ids of compacted entries. Before it reuses `places`, this deletes the old rows there that are much longer
-    /// than average, such as the removal of many expired keys.
+    /// Deletes the compacted rows in `places` that are much longer than average, before new entries reuse those row ids. An example of a
+    /// long row is the removal of many expired keys.
     ///
     /// This keeps the file from growing. A long row makes SQLite split a page, and SQLite merges pages again after a delete, but not when a
     /// short row replaces the long one. Each reuse would add more such splits at other row ids.
@@ -180,9 +179,9 @@ extension LedgerFile {
             "DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.payloadSizesToDeleteBeforeReuse.upperBound)")
     }
 
-    /// Deletes the old row at `place` if `entry`, which is about to replace it, is at most half as long. Otherwise the short row would
-    /// occupy a nearly empty page. This handles segments in which most old rows are long, as after pipelined writes: deleting all of those
-    /// together would delay a commit.
+    /// Deletes the compacted row at `place` if it is at least twice as long as `entry`, which is about to replace it. Otherwise the short
+    /// row would occupy a nearly empty page. This is for segments in which most old rows are long, as after pipelined writes, since
+    /// deleting them all together would delay a commit.
     borrowing func deleteLeftoverRow(at place: Int64, ifMuchLongerThan entry: Entry) throws(StorageError) {
         guard let sparse = compaction.longRowsBeingOverwritten, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax
         else {
@@ -196,7 +195,7 @@ extension LedgerFile {
     /// nothing was for seconds. An idle ledger deletes and vacuums more.
     mutating func runMaintenanceStepIfAny(isIdle: Bool, isLongIdle: Bool, on executor: any StorageExecutor) throws(StorageError) -> Bool {
         try compaction.refreshPageCounts(connection)
-        // Compact even a single slot here. Commits compact only many slots at a time, but a few slots can hold a lot of data.
+        // Compact even a single slot here. A regular commit compacts only once many slots are due, but a few slots can hold a lot of data.
         let step = isIdle || !compaction.mustReclaimSpace ? try nextCompactionStepIfDue(slotCountMin: 1) : nil
         let isWanted = compaction.mustReclaimSpace ? isIdle : segmentMap.hasTooManyLeftoverBlocks(isLongIdle: isLongIdle)
         let deletes = isWanted && segmentMap.hasLeftoverRows(compactedUpTo: acceptor.compactedUpTo)

@@ -12,7 +12,7 @@ package struct OpenReplica: Sendable {
     package let ledgerState: LedgerState
     /// The slot that the table will reach once it has applied the last chosen entries, which startup leaves to the background.
     package let backgroundReplayLastSlot: Slot
-    /// The last slot that the table had applied when it was opened. It reports later when it has reached `backgroundReplayLastSlot`.
+    /// The last slot that the table had applied when it was opened. The table sends an event once it reaches `backgroundReplayLastSlot`.
     package let appliedUpToAtOpen: Slot
     /// The shard's record of key ranges that move in splits and merges, as of slot `appliedUpToAtOpen`.
     package let keyTransfers: KeyTransfers

@@ -14,7 +14,7 @@ extension ReplicaDirectory {
         let logPath = ledgerPath + "-wal"
         if source.usesWALLink { try fileSystem.copy(source.walPath, to: logPath) }
         let exists = try fileSystem.rewriteInPlaceIfExists(logPath)
-        // Erase torn frames, which must never mix with new ones. A checkpoint won't do, since a reader could keep it from dropping them.
+        // Erase the torn frames, so that they can't mix with new ones. A checkpoint is not enough, since a reader could block it.
         for frame in (log.committedFrameCount..<log.frameCountSinceRestart).reversed() {
             let zeros = [UInt8](repeating: 0, count: WriteAheadLog.frameHeaderBytes)
             try fileSystem.write(zeros, to: logPath, at: UInt64(WriteAheadLog.offset(ofFrame: frame)))

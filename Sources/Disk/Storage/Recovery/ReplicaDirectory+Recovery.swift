@@ -18,8 +18,8 @@ extension ReplicaDirectory {
         return try planner(environment).decide()
     }
 
-    /// Opens the replica, or creates it if there is none, and increments its boot counter. It blocks the calling thread. `verdict` has to
-    /// come from `planStartup`, which is called if there is none.
+    /// Opens the replica, or creates it if there is none, and increments its boot counter. It blocks the calling thread. `verdict` is the
+    /// result of `planStartup`. If it is nil, this function calls `planStartup` itself.
     ///
     /// `nodeNames` are the nodes' names in the cluster file. Without a `readerExecutor`, long reads run on `snapshotExecutor`.
     package func open(
@@ -35,7 +35,7 @@ extension ReplicaDirectory {
             do throws(StorageError) {
                 return try openFiles(verdict, executors, handlers, nodeNames: nodeNames, environment, hashEvery: hashEvery, random: random)
             } catch {
-                // Opening reads ledger pages that `planStartup` did not. If one of them is damaged, decide again, now with a repair.
+                // Opening reads more ledger pages than `planStartup` did. If one of them is damaged, plan again, with a repair.
                 guard error.isLedgerPageDamage, case .open = verdict.ledger else { throw error }
                 return try carryOut(planner(environment).decide(ledgerDamage: error))
             }
@@ -44,7 +44,7 @@ extension ReplicaDirectory {
             if let verdict { return try carryOut(verdict) }
             return try carryOut(planStartup(environment))
         } catch {
-            // If the disk was full unexpectedly, delete the reserve file and retry. A used-up quota does not show in the free space.
+            // If the disk was unexpectedly full, delete the reserve file and retry. A quota can run out despite free space.
             let space = FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)
             guard error.kind == .full, !error.wasDetectedInAdvance, space.releaseReserve() else { throw error }
         }
@@ -92,7 +92,7 @@ extension ReplicaDirectory {
             bootstrapStage: replacesLostReplica ? .notMember : .bootstrapping,
             tableGeneration: try TableFiles(path, fileSystem).nextGeneration(above: 0))
         let start: LedgerFile.OpenMode? = verdict.contents.map { contents in
-            // Trust the main file only if the WAL has no frames. Otherwise use the `-end` file: a checkpoint may not have been synced.
+            // Find how far the main file is durable. If the WAL has frames, a checkpoint may not have been synced, so ask the `-end` file.
             let inFile =
                 source.wal.frameCountSinceRestart == 0 ? contents.position.chosenUpTo : source.endMarker?.checkpointedChosenUpTo ?? .none
             return .existing(lastSlot: contents.position.lastSlot, checkpointedChosenUpTo: inFile)

@@ -11,7 +11,7 @@ struct TableBuilder: Sendable {
     var snapshotFolder: SnapshotFolder
     let writerExecutor: any StorageExecutor
     let handlers: StorageHandlers
-    /// The path and page checksums of the table that was opened last, kept to see whether an error came from a checksum mismatch.
+    /// The path and page checksums of the most recently opened table. After an error, they show whether a checksum mismatch caused it.
     var lastOpenedTable: (path: String, checksums: PageChecksums)?
 
     private var environment: StorageEnvironment { planner.environment }
@@ -75,10 +75,10 @@ struct TableBuilder: Sendable {
         return try openTable(ledger, checksums)
     }
 
-    /// Tries to repair the damaged table that no peer's snapshot has replaced. A failed repair is retried later only if the disk was full.
+    /// Tries to repair a damaged table for which no peer has sent a snapshot. A failed repair is retried later only if the disk was full.
     private func tryRepairAbandonedTable(_ ledger: borrowing LedgerFile) throws(StorageError) -> TableStartupPlan.Source? {
         guard let former = try tableFiles.repairableGeneration() else { return nil }
-        // A crash may have left the result of an earlier repair, which takes the space of this one.
+        // Delete the output of any earlier repair that crashed, since this repair needs the disk space.
         try tableFiles.deleteGenerations { [current = ledger.acceptor.tableGeneration] in $0 > current }
         do throws(StorageError) {
             if let source = try tablePlanner(ledger).tryRepair(generation: former, ledger.connection) { return source }

@@ -2,8 +2,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Brings a replica's table up to date at startup. It opens or rebuilds the table as a `TableStartupPlan` prescribes, and *rolls it forward*:
-/// it applies the chosen log entries that the file lacks (docs/internals/start.md).
+/// Brings a replica's table up to date at startup. It opens or rebuilds the table as a `TableStartupPlan` prescribes, and *rolls it
+/// forward*: it applies the chosen log entries that the file lacks (docs/internals/start.md).
 ///
 /// Unless there is damage, it reads only the end of the log and what SQLite reads to open a file, and never all rows.
 struct TableRecovery: Sendable {
@@ -18,12 +18,12 @@ struct TableRecovery: Sendable {
         /// The last chosen entries, which the table applies only after the replica has started. Applying them is slow while the file is not
         /// cached, so postponing them lets the group elect a leader in the meantime.
         let entriesForBackgroundReplay: [SlottedEntry]
-        /// If a gap in the log keeps the table from catching up, the lowest slot at which a peer's snapshot bridges it. Otherwise nil.
+        /// If a gap in the log keeps the table from catching up, the lowest slot that a peer's snapshot must have. Otherwise nil.
         let peerSnapshotSlotMin: Slot?
     }
 
-    /// Opens the table, and applies the chosen entries that it lacks, except for the last few. This reads pages that were not checked for
-    /// `verdict`. If one of them is damaged, it decides anew how to get a usable table.
+    /// Opens the table as `verdict` prescribes, and applies the chosen entries that it lacks, except for the last few. This reads pages
+    /// that planning did not check. If one of them is damaged, it makes a new plan.
     mutating func recover(_ verdict: TableStartupPlan, _ ledger: inout LedgerFile) throws(StorageError) -> sending RecoveredTable {
         var verdict = verdict
         var (hasMetMismatch, hasMetDamage) = (false, false)
@@ -79,8 +79,8 @@ struct TableRecovery: Sendable {
     /// Reads the next chunk of chosen entries to replay. The log's last entries are returned as one chunk, so that the caller can postpone
     /// them until the replica has started.
     ///
-    /// The table buffers changes in memory and writes them in batches, so a crash under load leaves up to two batches to replay. Once the
-    /// first has filled the buffer, all remaining entries form the last chunk if they fit one batch. The replica can then start without
+    /// A crash under load leaves up to two batches of changes to replay. Once the first batch has filled the memory buffer
+    /// (`isMemoryFull`), all remaining entries become the last chunk, if they fit into one batch. The replica can then start without
     /// waiting for the first batch to be written.
     private func nextEntriesToReplay(after applied: Slot, in ledger: borrowing LedgerFile, isMemoryFull: Bool) throws(StorageError)
         -> [SlottedEntry]
@@ -98,8 +98,8 @@ struct TableRecovery: Sendable {
         ).entries
     }
 
-    /// How many entries at the end of `entries` can be left to apply after the replica has started. The limit on them counts commands, of
-    /// which one entry can hold several.
+    /// Returns how many entries at the end of `entries` may be applied in the background, after the replica has started. The limit is in
+    /// commands, and one entry can hold several.
     private func backgroundReplayEntryCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
         var entriesLeft = max(isMemoryFull ? environment.limits.entriesPerBatchMax : 0, environment.limits.logReplayChunkEntriesMax)
         var count = 0

@@ -17,7 +17,7 @@ struct BTreePage {
 
     private(set) var cells: [Cell] = []
     private(set) var childPages: [Int] = []
-    /// Whether cells and free blocks fill the page's content area exactly, which proves that `cells` misses none.
+    /// Whether the parsed cells and the free blocks fill the page's content area exactly. If so, no cell is missing from `cells`.
     private(set) var isWellFormed = false
     private let bytes: [UInt8]
 

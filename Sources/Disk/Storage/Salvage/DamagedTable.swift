@@ -39,8 +39,8 @@ package struct DamagedTable {
         let walPath = (resolved.map { String(cString: $0) } ?? path) + "-wal"
         var pages = try file.overlaid(with: WriteAheadLog(path: walPath, fileSystem), at: walPath)
         var found = try Self.findStateRow(in: pages)
-        // Ignore the write-ahead log if the file alone has a later slot. The intact part of a damaged log may end before what a checkpoint
-        // has copied, and would then put older pages over newer ones.
+        // Ignore the write-ahead log if the main file alone is at a later slot. A damaged log may be readable only up to a point before the
+        // last checkpoint, and applying it would then put older pages over newer ones.
         if let logged = found, let copied = try Self.findStateRow(in: file), copied.isIntact,
             copied.state.appliedUpTo > logged.state.appliedUpTo
         {
@@ -62,7 +62,7 @@ package struct DamagedTable {
         owner = found?.state.owner
         recordedKeyRowsHash = found?.state.keyRowsChecksum
         recordedAuxiliaryTablesHash = found?.machineHash
-        // A witness's table has no keys. Check that too, so that one flipped bit in the witness flag can't make a salvage skip real data.
+        // Also require zero keys, as in any witness's table. Otherwise one flipped bit in the witness flag could make a salvage skip data.
         belongsToWitness = found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false
         estimatedAppliedSlot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
     }

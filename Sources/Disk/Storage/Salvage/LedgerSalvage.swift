@@ -12,7 +12,7 @@ struct LedgerSalvage {
 
     private var scan: OrderedTreeScan
     private let endMarker: LedgerEndMarker?
-    /// Whether the file header, which may be damaged, names a newer schema version. If not, only the rows' checksums prove the version.
+    /// Whether the possibly damaged file header gives a newer schema version. If not, the rows' checksums still have to prove the version.
     private let claimsNewerVersion: Bool
     private var rootPagesByTable: [String: Int] = [:]
 
@@ -60,7 +60,7 @@ struct LedgerSalvage {
         return isWhole && count == DatabaseKind.ledger.migrations.count
     }
 
-    /// Finds each SQL table's root page. If the stored schema is lost or has one deviating number, it uses those of a new ledger.
+    /// Finds each SQL table's root page. If the stored schema is lost, or differs in only one number, a new ledger's root pages are used.
     private mutating func findRootPages(_ connection: borrowing Connection) throws(StorageError) {
         var found: [String: Int] = [:]
         try scan.walk(from: 1) { if let row = $0, row.text(0) == "table" { found[row.text(1)] = Int(row.integer(3)) } }
@@ -85,7 +85,7 @@ struct LedgerSalvage {
         return isWhole
     }
 
-    /// Copies the intact rows of the log that are not compacted. Returns false if an entry may be missing that is not known to be chosen.
+    /// Copies the log's intact, uncompacted rows. Returns false if an undecided entry (one not known to be chosen) may be missing.
     private mutating func tryCopyLog(_ header: LedgerHeader, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard let root = rootPagesByTable["log_rows"] else { return false }
         let insert = try connection.prepare(LogRow.upsertSQL)
@@ -106,7 +106,7 @@ struct LedgerSalvage {
     }
 }
 
-/// Takes the rows of a damaged log in the order of their ids, and works out which slots the unreadable rows may have held.
+/// Works out which slots the unreadable rows of a damaged log may have held. The caller adds the rows in the order of their ids.
 private struct LostRowTracker {
     private let header: LedgerHeader
     private let knownLastSlot: Slot?
@@ -150,8 +150,9 @@ private struct LostRowTracker {
         lastSlot = max(lastSlot, slot)
     }
 
-    /// Whether no unreadable row can have held an entry that is not known to be chosen. Unless `knownLastSlot` is set, any later slot may have
-    /// been accepted. Only the log of a single-member group has no gaps, and so ends at the first slot that surely has no row.
+    /// Whether all undecided entries (those not known to be chosen) were salvaged, so that none was in an unreadable row. Without
+    /// `knownLastSlot`, any later slot may have been accepted. The exception is a single-member group, whose log has no gaps and so ends at
+    /// the first slot that certainly has no row.
     var hasAllUndecidedEntries: Bool {
         if let knownLastSlot, header.acceptor.chosenUpTo.advanced(by: undecidedRowCount) >= knownLastSlot { return true }
         guard isInOrder else { return false }

@@ -14,7 +14,7 @@ struct RawPages: Sendable {
     private var walFile: RawFile?
     /// For each page number, the offset of that page's newest committed version in the write-ahead log.
     private var walOffsetsByPageNumber: [Int: Int] = [:]
-    /// How many of the file's pages belong to the database. A commit in the write-ahead log may have truncated it.
+    /// The number of pages in the main file that are still part of the database, which a commit in the write-ahead log may have shrunk.
     private var filePageCount: Int
 
     /// Opens the database file without its write-ahead log. A missing file has no pages.
@@ -33,11 +33,12 @@ struct RawPages: Sendable {
         ([1..<filePageCount + 1] + walOffsetsByPageNumber.keys.filter { $0 > filePageCount }.sorted().map { $0..<$0 + 1 }).joined()
     }
 
-    /// Whether some page of the database is neither in the file nor in the write-ahead log. In an intact database, only free pages can be.
+    /// Whether any page of the database is in neither the file nor the write-ahead log. Without damage, only free pages can be missing.
     var hasMissingPages: Bool { pageCount - filePageCount > walOffsetsByPageNumber.keys.count { $0 > filePageCount } }
 
-    /// Returns the pages with the write-ahead log at `walPath` applied. Like SQLite, it takes only whole commits before the first bad
-    /// frame. With a larger `frameCount`, any page that a bad frame may have held reads as zeros, unless a later frame replaces it.
+    /// Returns the pages with the write-ahead log at `walPath` applied. By default, like SQLite, it applies only whole commits before the
+    /// first bad frame. `frameCount` can extend that past bad frames. Any page that a bad frame may have held then reads as zeros, unless a
+    /// later frame replaces it.
     func overlaid(with check: WriteAheadLog, at walPath: String, frameCount: Int? = nil) throws(StorageError) -> RawPages {
         var pages = self
         try pages.overlay(check, at: walPath, frameCount: frameCount ?? check.committedFrameCount)
@@ -52,7 +53,7 @@ struct RawPages: Sendable {
             let offset = WriteAheadLog.offset(ofFrame: index)
             let page = Int(check.frames[index].page)
             uncommitted[page] = offset + WriteAheadLog.frameHeaderBytes
-            // Make such pages read as zeros: a bad frame may contain parts of an older version, whose rows have valid checksums.
+            // Make both pages that a bad frame may belong to read as zeros. The frame may contain outdated rows with valid checksums.
             if let other = check.recomputedPageByBadFrame[index] { for lost in [page, other] { uncommitted[lost] = log.byteCount } }
             guard let committedCount = check.pageCountByCommitFrame[index] else { continue }
             walOffsetsByPageNumber.merge(exchange(&uncommitted, with: [:])) { $1 }

@@ -19,7 +19,7 @@ struct RecordScan {
     private var treeNamesByRootPage = fixedTreeNamesByRootPage
     private var visitedPages = PageNumberSet()
     private var malformedPages = PageNumberSet()
-    /// Pages that no b-tree reaches and that may be free, so that their records may be deleted ones.
+    /// Pages that are in no b-tree and may be free. Their records may be the remains of deleted rows.
     private var possiblyFreePages = PageNumberSet()
     private var damagedTreeNames: Set<String?> = []
 

@@ -38,8 +38,8 @@ struct SalvagedElements: ~Copyable {
         try insertLongValue.run()
     }
 
-    /// Fills incomplete collections with a peer's elements, which count as possibly deleted, since the peer may be at another slot. The ids
-    /// of long values differ between replicas, so the peer's are shifted into a range of their own, which `number` selects.
+    /// Fills incomplete collections with a peer's elements. These count as possibly deleted, since the peer may be at another slot. The ids
+    /// of long values differ between replicas, so each peer's ids are offset into a separate range, selected by the peer's `number`.
     func copyLostElements(from peer: DamagedTable, number: Int, _ connection: borrowing Connection) throws(StorageError) {
         var incomplete: Set<UInt64> = []
         let rows = try connection.prepare("SELECT value FROM key_values WHERE kind > 0")
@@ -84,12 +84,12 @@ struct SalvagedElements: ~Copyable {
         Element.checksum(selectElements.bytes(0), selectElements.bytes(1)) == selectElements.unsigned(2)
     }
 
-    /// If the collection's elements do not match its hash, deletes those that may not belong to it. Returns whether the rest matches.
+    /// Tries to make a collection's elements match its hash, by deleting those that may not belong to it. Returns whether they match now.
     func tryRepairByRemovingStrays(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard case let excess = try checksumDiscrepancy(of: collection), excess != 0 else { return true }
         let delete = "DELETE FROM element_rows WHERE collection = ?1 AND"
-        // If one element's checksum equals the whole difference, delete that element. It may belong to another collection, since no
-        // checksum protects an element's collection id against a flipped bit.
+        // If one element's checksum accounts for the whole mismatch, delete that element. It may belong to another collection, since an
+        // element's collection id is not covered by any checksum.
         if let excess { try connection.prepare("\(delete) checksum = ?2").run(with: collection.id, excess) }
         guard try self.checksumDiscrepancy(of: collection) != 0 else { return true }
         try connection.prepare("\(delete) place IN (SELECT place FROM doubtful_elements WHERE collection = ?1)").run(with: collection.id)
@@ -112,8 +112,8 @@ struct SalvagedElements: ~Copyable {
                 try tryRepairByRemovingStrays(drafts.first { $0.id == own.id } ?? own, connection)
             {
                 try keep.bind(own.id, at: 1)
-                // If two keys refer to one collection, keep only the newest key. The other is its name from before a `RENAME`, on an
-                // outdated page.
+                // If two keys refer to the same collection, keep only the newer key. The older one is the name from before a `RENAME`, read
+                // from an outdated page.
                 if try keep.runReturningChangeCount() > 0 { continue }
             }
             lost.add(rows.bytes(1))

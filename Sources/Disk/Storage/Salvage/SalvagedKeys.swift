@@ -8,15 +8,16 @@ struct SalvagedKeys: ~Copyable {
     /// The sum of the copied rows' checksums.
     private(set) var copiedRowsHash: UInt64 = 0
     private(set) var highestKeyModifiedSlot: UInt64 = 0
-    /// The total of the damaged rows' stored checksums, and the total of their recomputed ones. Damage hits either a row's checksum or its
-    /// data, so one total may be the original. If it makes up the difference to the state row's hash, no other row is missing or outdated.
+    /// The sums of the damaged rows' stored checksums, and of their recomputed checksums. Damage changes either a row's checksum or its
+    /// data, so one of the sums may be the original. If that sum accounts for the mismatch with the state row's hash, all other rows are
+    /// present and current.
     private var damagedRowsChecksumTotals: (stored: UInt64, computed: UInt64) = (0, 0)
     /// Whether a key was found in two used pages, which shows that the file mixes pages of different ages.
     private var hasDuplicateKeys = false
 
-    /// The SQL condition for a row that is missing from `listed`, the salvaged entries of the keys' index. These entries have no checksums
-    /// and may be damaged, so a row from a page in use needs only its key or its id there. A row that may have been deleted
-    /// (`doubtful_keys`) needs both.
+    /// The SQL condition for a row that is not in the salvaged key index (the SQL table `listed`). Index entries have no checksums and may
+    /// be damaged, so a row from a page in use counts as listed if either its key or its id is there. For a possibly deleted row
+    /// (`doubtful_keys`), both must match.
     private static let notInIndexCondition = """
         NOT EXISTS (SELECT 1 FROM listed WHERE listed.key = key_values.key AND listed.id = key_values.id)
         AND (id IN doubtful_keys OR key NOT IN (SELECT key FROM listed) AND id NOT IN (SELECT id FROM listed))
@@ -61,8 +62,8 @@ struct SalvagedKeys: ~Copyable {
 
     func record(indexEntry entry: RawRecord) throws(StorageError) { try insertIndexEntry.run(with: entry.bytes(0), entry.integer(1)) }
 
-    /// Compares the copied keys with the state row and the keys' index, drops those that had been deleted, and returns the losses.
-    /// `hasDestroyedRows` says that some pages of `key_values` are unreadable, which explains missing keys and a hash that does not match.
+    /// Compares the copied keys with the state row and the key index, drops the keys that had been deleted, and returns the losses.
+    /// `hasDestroyedRows` means that some pages of `key_values` are unreadable, which explains missing keys and a hash mismatch.
     mutating func reconcileWithStateRowAndIndex(
         statedHash: UInt64?, statedCount: Int?, hasDestroyedRows: Bool, _ connection: borrowing Connection
     )
@@ -92,8 +93,8 @@ struct SalvagedKeys: ~Copyable {
         return losses
     }
 
-    /// Deletes the copied keys that the keys' index does not list, and returns those that came from pages in use. The others are not worth
-    /// reporting, since free space normally holds remains of deleted rows.
+    /// Deletes the copied keys that are not in the key index. Returns only those that came from pages in use, since it is normal for free
+    /// space to hold the remains of deleted rows.
     private mutating func dropKeysNotInIndex(_ connection: borrowing Connection) throws(StorageError) -> TableLosses.KeyTally {
         var deleted = TableLosses.KeyTally()
         let rows = try connection.prepare("SELECT key, checksum, id IN doubtful_keys FROM key_values WHERE \(Self.notInIndexCondition)")

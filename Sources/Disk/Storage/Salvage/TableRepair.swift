@@ -10,14 +10,14 @@ struct TableRepair {
     let tablePath: String
     let environment: StorageEnvironment
 
-    /// Copies the intact rows into a new table at `copyPath`. Returns its state if the hashes prove it complete and it has reached `slot`,
-    /// and otherwise nil. Throws `full` before it writes anything if the disk lacks the space.
+    /// Copies the intact rows into a new table at `copyPath`, and returns its state. Returns nil unless the hashes prove the copy complete
+    /// and it has reached `slot`. Throws `full`, before writing anything, if the disk lacks the space.
     func copyIfProvablyComplete(to copyPath: String, reaching slot: Slot) throws(StorageError) -> TableState? {
         let byteCount = try environment.fileSystem.byteCount(of: tablePath) ?? 0
         let progress = IntegrityCheckReporter(
             ofTable: tablePath, byteCount: Int(byteCount), step: .repair, progressHandler: environment.onIntegrityCheckProgress)
         let source = try DamagedTable(path: tablePath, environment.fileSystem, progress: progress)
-        // Check that the file is this replica's table, since another replica's would match its own hashes too.
+        // Check that the file is this replica's current table. The hashes can't show that, since any intact table matches its own.
         guard let state = source.state, state.incarnation == expectedState.incarnation,
             state.fileGeneration == expectedState.fileGeneration,
             state.appliedUpTo >= slot, source.recordedAuxiliaryTablesHash != nil
@@ -44,7 +44,7 @@ struct TableRepair {
 }
 
 extension TableState {
-    /// The fields that a replica's answers depend on, as text, for comparing two state rows.
+    /// The state row's fields that affect a replica's answers, as strings, so that two state rows can be compared.
     fileprivate var contents: [String] {
         let numbers: [UInt64] = [
             appliedUpTo.rawValue, keyCount, largestRowID, keyRowsChecksum, lastAppliedStamp.rawValue, expiryClockMilliseconds,

@@ -29,7 +29,7 @@ package struct TableSalvage: ~Copyable {
     private var damagedAuxiliaryTables: Set<AuxiliaryTable> = []
     private var aclUsersJSON: String?
 
-    /// `peers` are other replicas' tables of the same shard, at any slot. They are read only for the rows that `source` has lost.
+    /// Salvages `source` into a new table at `path`. `peers` are other replicas' tables of the shard, at any slot, which supply lost rows.
     package static func run(
         from source: DamagedTable, peers: [DamagedTable] = [], to path: String, as owner: ReplicaOwner, slot: AppliedSlotHint,
         in environment: StorageEnvironment = .onRealFileSystem()
@@ -77,8 +77,8 @@ package struct TableSalvage: ~Copyable {
         damagedAuxiliaryTables.formUnion(AuxiliaryTable.allCases.filter { scan.isTreeDamaged($0.rawValue) })
         try scan.visitPossiblyDeletedRecords { (record) throws(StorageError) in try copyRecord(possiblyDeleted: record, connection) }
         for peer in peers { try copyLostKeysAndRecords(from: peer, connection) }
-        // If the file has a write-ahead log, a damaged b-tree does not prove that rows were destroyed. The file may just be too old for
-        // that log, which also breaks b-trees, but leaves outdated rows.
+        // With a write-ahead log, a damaged b-tree does not prove that rows were destroyed. The main file may just be too old for that log,
+        // which also breaks b-trees but leaves outdated rows.
         let hasDestroyedRows = scan.isTreeDamaged("key_values") && !source.pages.hasWALPages
         let statedCount = stateRowUnlessStale.map { Int($0.keyCount) }
         var losses = try keys.reconcileWithStateRowAndIndex(
@@ -88,8 +88,8 @@ package struct TableSalvage: ~Copyable {
         let drafts = try salvageUnfinishedCommands(connection)
         try rewriteCrossShardTransactions(connection)
         let lastCollection = try elements.dropIncompleteCollections(keepingUnfinished: drafts, lostKeys: &losses.lostKeys, connection)
-        // If the record of moved key ranges is damaged, drop all of it. With a partial record the shard could refuse keys that it holds.
-        // With an empty one it serves them all.
+        // If the record of moved key ranges is damaged, drop all of it. A partial record could make the shard refuse keys that it holds,
+        // whereas an empty record lets it serve all keys.
         if damagedAuxiliaryTables.contains(.keyTransfer) { try KeyTransferTable.write([], connection) }
         losses.warnings = AuxiliaryTable.allCases.filter(damagedAuxiliaryTables.contains).map(\.damageWarning)
         if try writeStateRow(slot: slot, lastCollection: lastCollection, connection) != stateRowUnlessStale?.appliedUpTo {
@@ -133,8 +133,8 @@ package struct TableSalvage: ~Copyable {
         }
     }
 
-    /// Copies the key rows that a peer last wrote at or before this table's slot. They count as possibly deleted, since the peer may lag.
-    /// Sessions and similar records have no slot, so they are copied only from a peer at exactly the same slot.
+    /// Copies lost rows from a peer. Key rows are taken only if last written at or before this table's slot, and count as possibly deleted,
+    /// since the peer may lag. Sessions and similar records have no slot, so they are taken only from a peer at exactly the same slot.
     private mutating func copyLostKeysAndRecords(from peer: DamagedTable, _ connection: borrowing Connection) throws(StorageError) {
         let slot = source.estimatedAppliedSlot
         let lost = peer.state?.appliedUpTo == slot ? damagedAuxiliaryTables : []
@@ -149,7 +149,7 @@ package struct TableSalvage: ~Copyable {
         }
     }
 
-    /// Derives the rows of transactions across shards from their records again, since no checksum covers their other columns.
+    /// Rewrites the rows of cross-shard transactions from their encoded records, since no checksum covers the rows' other columns.
     private func rewriteCrossShardTransactions(_ connection: borrowing Connection) throws(StorageError) {
         guard let parts = try CrossShardTransactionTable.readIfIntact(connection) else { return }
         var written = TransactionParts.PersistedState(TransactionParts())
@@ -172,9 +172,9 @@ package struct TableSalvage: ~Copyable {
         throw StorageError(.newerVersion, "\(source.path) is of a newer release: salvage it with decree \(migration.text(4)) or newer")
     }
 
-    /// Checks the SQL tables of sessions, function libraries and other bookkeeping against their common hash in the state row. A match
-    /// proves all of them intact. On a mismatch with no damage found so far, any of them may have an outdated page, so all count as
-    /// damaged.
+    /// Verifies the SQL tables of sessions, function libraries and other bookkeeping against their combined hash in the state row. A match
+    /// proves them all intact. After a mismatch that no known damage explains, they all count as damaged, since any may have an outdated
+    /// page.
     private mutating func verifyAuxiliaryTablesHash(mayHaveStaleKeys hasOlderKeys: Bool, _ connection: borrowing Connection)
         throws(StorageError)
     {
@@ -205,8 +205,8 @@ package struct TableSalvage: ~Copyable {
         return []
     }
 
-    /// Writes the fresh table's state row, and returns its applied slot. If that slot has to be guessed, it may be too low but never too
-    /// high. Too low is safe, because the sessions' duplicate detection skips the entries that are replayed a second time.
+    /// Writes the new table's state row, and returns its applied slot. If that slot has to be guessed, the guess is never too high. A low
+    /// guess is safe, because the client sessions detect and skip entries that are replayed a second time.
     private func writeStateRow(slot: AppliedSlotHint, lastCollection: UInt64, _ connection: borrowing Connection) throws(StorageError)
         -> Slot
     {

@@ -9,8 +9,8 @@ enum Database {
     /// How long opening a database waits for another program's file lock.
     static let openBusyTimeoutMilliseconds = 10_000
 
-    /// Opens, checks and upgrades the database, and returns a read-write connection. Its busy timeout is the long
-    /// `openBusyTimeoutMilliseconds`, which a caller that goes on to serve requests lowers to `busyTimeoutMilliseconds`.
+    /// Opens, checks and upgrades the database, and returns a read-write connection with the long `openBusyTimeoutMilliseconds`. A caller
+    /// that then serves requests should lower the timeout to `busyTimeoutMilliseconds`.
     static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) -> Connection
     {
         let connection = try connect(path, .readWrite, busyTimeout: Int32(openBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)

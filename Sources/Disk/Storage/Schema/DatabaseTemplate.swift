@@ -82,7 +82,7 @@ struct DatabaseTemplate: Sendable {
     }
 
     /// Returns one SQL script with the same result as all migrations. Running the migrations themselves would leave free pages in the
-    /// template. These would contain the real time, and so differ from run to run.
+    /// template that contain real timestamps, so the template's bytes would differ from run to run.
     private static func creationScript(_ kind: DatabaseKind) throws(StorageError) -> String {
         let model = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try Schema.migrate(model, kind, from: 0)

@@ -38,8 +38,8 @@ enum Schema {
         return Int(version)
     }
 
-    /// Checks the file like the other overload. With `suspectsDamage`, it throws `damaged` if the rest of the file contradicts the header,
-    /// since one flipped bit there can make the file look like that of another program or of a newer release.
+    /// Checks that this release can open the file. With `suspectsDamage`, it throws `damaged` if the rest of the file contradicts the
+    /// header, since one flipped bit there can make the file seem to be from another program or a newer release.
     static func checkCompatibility(_ connection: borrowing Connection, _ kind: DatabaseKind, suspectsDamage: Bool) throws(StorageError)
         -> Int
     {
@@ -97,8 +97,8 @@ enum Schema {
 
     static let currentTimeSQL = "strftime('%Y-%m-%d %H:%M:%S', 'now')"
 
-    /// Records an applied migration in the SQL table `migrations`. The column `release` is left out for the first three, since the fourth
-    /// migration adds it, in both kinds of file.
+    /// Records an applied migration in the SQL table `migrations`. The first three migrations don't set the column `release`, since the
+    /// fourth adds it, in ledgers and tables alike.
     private static func recordMigration(_ migration: Migration, _ connection: borrowing Connection) throws(StorageError) {
         let hasRelease = migration.number >= 4
         let record = try connection.prepare(

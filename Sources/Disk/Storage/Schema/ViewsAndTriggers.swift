@@ -51,7 +51,7 @@ enum ViewsAndTriggers {
             _ = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0).prepare(definition.sql)
             return true
         } catch {
-            // All triggers that a person has added end up here, since this database lacks their tables. A node never fires them anyway.
+            // This rejects all triggers that a user has added, since this empty database lacks their tables. A node never fires them.
             return false
         }
     }

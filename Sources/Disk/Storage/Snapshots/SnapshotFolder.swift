@@ -9,8 +9,8 @@ import DecreeShardState
 /// `SLOT.hash` also says whether a quorum has confirmed the snapshot, by having the same rows at its slot. Only a confirmed snapshot
 /// survives a restart, and may be used to rebuild this replica's own table.
 ///
-/// SQLite opens a file here only to make it or to check it. No snapshot changes once it has its final name, but `SnapshotSpaceAllocator` may delete
-/// it at any time to free disk space.
+/// SQLite opens a file here only to make it or to check it. No snapshot changes once it has its final name, but `SnapshotSpaceAllocator`
+/// may delete it at any time to free disk space.
 struct SnapshotFolder: Sendable {
     let path: String
     let fileSystem: any StorageFileSystem
@@ -18,7 +18,6 @@ struct SnapshotFolder: Sendable {
     private(set) var snapshots: [SnapshotOffer] = []
     private var retentionStateBySlot: [Slot: SnapshotRetentionState] = [:]
 
-    /// The path of the table's copy while a snapshot is being made.
     var snapshotInProgressPath: String { path + "/making.sqlite" }
     /// The path of a snapshot while it is being turned into the replica's table.
     var snapshotBeingInstalledPath: String { path + "/adopting.sqlite" }

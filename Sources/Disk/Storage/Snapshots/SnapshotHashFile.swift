@@ -24,7 +24,7 @@ struct SnapshotHashFile {
         guard line.hasSuffix("\n"), 3...4 ~= words.count, UInt64(words[0]) == slot.rawValue, UInt64(words[1]) == size,
             let hash = UInt64(words[2], radix: 16), words.count == 3 || words[3] == Self.quorumConfirmedMarker
         else { return nil }
-        // A snapshot counts as unconfirmed if it has a `rowsHashAwaitingQuorum`. The file does not store that hash, so 0 is a placeholder.
+        // Mark an unconfirmed snapshot by a non-nil `rowsHashAwaitingQuorum`. The file does not store that hash, so 0 is a placeholder.
         let rows = words.count == 4 ? nil : TableHash(slot: slot, value: 0)
         describedSnapshot = SnapshotOffer(slot: slot, byteCount: size, fileHash: hash, rowsHashAwaitingQuorum: rows)
     }

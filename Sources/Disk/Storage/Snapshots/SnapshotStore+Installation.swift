@@ -105,8 +105,8 @@ extension SnapshotStore {
                     state.folder.snapshotBeingInstalledPath, checksums: installation.pageChecksums, as: copy, environment)
             } catch {
                 guard error.kind == .damaged else { throw error }
-                // The table was paused for the installation, and would stay paused. Report damage, which reopens the replica and so resumes
-                // it.
+                // Report damage, so that the replica is reopened. Otherwise the table, which was paused for the installation, would stay
+                // paused.
                 table.damageReporter.reportSuspectedDamage("the snapshot that was to replace it is damaged: \(error)")
                 return nil
             }

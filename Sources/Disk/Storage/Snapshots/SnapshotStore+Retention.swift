@@ -11,8 +11,8 @@ extension SnapshotStore {
             { (file) throws(StorageError) in (file.acceptor.bootstrapStage == .bootstrapped, file.acceptor.compactedUpTo) },
             then: { [self] isMember, compactedUpTo in
                 table.getLastAppliedSlot { [self] applied in
-                    // A replica that is not a member may have a table whose history differs from its snapshots'. So treat that table as
-                    // having applied nothing, so that it does not make a snapshot look redundant.
+                    // If this replica is not a member of its group, its table may have another history than its snapshots. Treat that table
+                    // as empty, so that it does not make a snapshot look redundant.
                     executor.enqueue { [self] in
                         applyRetentionRules(tableAppliedUpTo: isMember ? applied : .none, compactedUpTo: compactedUpTo)
                     }

@@ -14,8 +14,8 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     let environment: StorageEnvironment
     let table: TableStore
     let ledger: LedgerStore
-    /// The table's state row when the replica was opened. A received snapshot takes its owner and incarnation from it when it becomes the
-    /// table. Its generation (the number in the table's file name) is never updated, and serves as a lower bound for later tables.
+    /// The table's state row when the replica was opened. A received snapshot gets this owner and incarnation when it becomes the table.
+    /// The generation (the number in the table's file name) is not kept current, and is only a lower bound for later tables.
     let tableStateAtOpen: TableState
     let replicaDirectory: String
     let state: GuardedFile<SnapshotStoreState>
@@ -119,8 +119,8 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         let slot = offer.slot
         let isOffered: Bool? = try withSnapshotFile(offer, &state) { (state) throws(StorageError) in
             guard try state.folder.verifyOrDelete(offer) else { return nil }
-            // A snapshot from before this process started may have been made by an older release, which could copy damaged pages from its
-            // table. The file's hash does not show such damage, so check the contents too.
+            // Also check the contents of a snapshot that an earlier process made. An older release could have copied damaged pages from its
+            // table, which the file's hash does not reveal.
             let isInherited = state.folder[slot].transferStage == .unused && state.folder[slot].isCoveredByTable
             if isInherited, try findDamage(in: state.folder.filePath(slot), isFileHashVerified: true) != nil { return nil }
             state.folder[slot].transferStage = .offered
@@ -153,9 +153,9 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         return nil
     }
 
-    /// Verifies all rows of a snapshot that a backup has reported as damaged, and deletes it if it is. If the file matches its hash but has
-    /// damaged rows, they were copied from the table, so the table is checked too. Page checksums miss such damage if bad memory or a bug
-    /// changed a page before its checksum was computed.
+    /// Verifies all rows of a snapshot that a backup has reported as damaged, and deletes the snapshot if that is confirmed. If the file
+    /// matches its hash but has damaged rows, they came from the table, so the table is checked too. Page checksums miss such damage if bad
+    /// memory or a bug changed a page before its checksum was computed.
     private func verifySnapshotRows(at slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) {
         guard let offer = state.folder.snapshot(at: slot) else { return }
         _ = try withSnapshotFile(offer, &state) { (state) throws(StorageError) -> Bool? in
@@ -270,7 +270,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             snapshotSpace.releaseClaimedSpace(state.folder.snapshotInProgressPath)
             return state.minimumSlotsOfWaitingRequests
         }
-        // A request for a higher slot than the snapshot's gets nil, since the snapshot is of no use to it.
+        // Answer nil to each request that needs a later slot than this snapshot has.
         for atLeast in waiting ?? [] { handlers.onCompletion(.snapshotReadyToSend(offer.flatMap { $0.slot >= atLeast ? $0 : nil })) }
     }
 }

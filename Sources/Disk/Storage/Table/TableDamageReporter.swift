@@ -45,8 +45,8 @@ final class TableDamageReporter: Sendable {
         ledger.perform(
             { [fileSystem] (file) throws(StorageError) in
                 try SuspectMarker(ofTable: path, fileSystem).create(mismatch ?? "a read has failed")
-                // If the page checksums have missed this damage, discard the table, so that it is rebuilt without a check. Keep it if it is
-                // the group's only copy.
+                // If the page checksums did not detect this damage, discard the table, so that it is rebuilt instead of checked. But keep
+                // it if it is the group's only copy.
                 if mismatch == nil, try !ConfigurationHistory.read(file.connection).hasSingleMember {
                     try file.abandonDamagedTable(fileSystem)
                 }

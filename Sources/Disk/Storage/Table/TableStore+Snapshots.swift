@@ -10,8 +10,8 @@ extension TableStore {
         writer.executor.enqueue { [self] in copySnapshotStep(.first, to: path, then) }
     }
 
-    /// Copies the next pages of a snapshot, and schedules the next step. Before the last step it has the newest changes written to the
-    /// file. The snapshot could otherwise be seconds old, and peers keep the hashes that verify it only for recent slots.
+    /// Copies the next pages of a snapshot, and schedules the next step. The newest changes are written to the file before the last step.
+    /// Otherwise the snapshot could be seconds old, and peers could not verify it, since they keep hashes only for recent slots.
     private func copySnapshotStep(
         _ step: SnapshotCopier.CopyStep, to path: String, _ then: @escaping @Sendable (Result<FinishedTableCopy, SnapshotFailure>) -> Void
     ) {

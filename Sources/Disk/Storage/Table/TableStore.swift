@@ -28,9 +28,9 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     private let isForcedWriteInFlight = Atomic(false)
 
     private let isReadTransactionEndScheduled = Atomic(false)
-    /// Set while the table's thread does nothing but poll for pages from the disk, or is about to.
+    /// Whether the table's thread is only polling for pages from the disk, or is about to.
     private let isPollingForDiskPages = Atomic(false)
-    /// Whether a read on the event loop retries if the table's lock is taken. It does while the table only polls the disk, which is quick.
+    /// Whether a read on the event loop retries if the table's lock is taken. It does so while the lock is held only for quick disk polls.
     package var retriesLockForReads: Bool { isPollingForDiskPages.load(ordering: .relaxed) }
 
     /// How long reads on the event loop keep their SQLite read transaction open for reuse, and with it their locks on the file.
@@ -128,7 +128,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             answer = withTableIfLockIsFree(read)
             return answer != nil
         }
-        // Record the use only after the read, since recording may enqueue work on the executor (`rebalanceCacheMemory`).
+        // Record the table's use only after the read, since recording may enqueue work on the executor (`rebalanceCacheMemory`).
         if isAnswered { recordCacheUse() }
         return answer
     }
@@ -139,10 +139,10 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         var holdsLocks = false
         let answer: Answer? = table.performIfLockIsFree(mayRetry: retriesLockForReads) { table, isCrowded in
             defer { holdsLocks = table.holdsFileLocks }
-            // If threads compete for the table's lock, look only at memory. Starting a disk read takes as long as a whole query, and the
-            // table's thread can do that while the event loop serves its sockets.
+            // If the table's lock is contended, read only from memory. Starting a disk read takes as long as a whole query, so leave that
+            // to the table's thread while the event loop serves its sockets.
             if let answer = isCrowded ? table.withoutFileAccess(read) : read(&table) { return answer }
-            // Let other inline reads retry the lock from now on. Otherwise reads of cached keys would queue behind this one's disk read.
+            // This read needs the disk. Let other inline reads retry the lock, so that reads of cached keys don't queue behind it.
             if table.takeDidInlineReadMissPage() { isPollingForDiskPages.store(true, ordering: .relaxed) }
             return nil
         }
@@ -311,7 +311,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             if let delay = table.claimNextDiskPollDelay() {
                 after.callbacks.append { [self] in enqueueUnlessClosing(after: delay, pollForRequestedPages) }
             }
-            // Put this event before `entriesApplied`, or the leader would propose another step for a long command that needs none.
+            // Put this event before `entriesApplied`. Otherwise the leader would propose a needless further step for a multi-step command.
             if let wants = table.takeNeedsStepIfChanged() { after.events.insert(.longCommandNeedsStep(wants), at: 0) }
             for read in table.eventRecorder.longReadViews.takeReadsToStart() { after.callbacks.append { [self] in startLongRead(read) } }
             return after
@@ -441,16 +441,15 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     private func answerQueries(
         _ queries: [Query], at time: ReadTime, _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock
     ) throws(StorageError) -> Int {
-        // First report changes to the records of cross-shard transactions, since the replica has to know which of them are open at this
-        // read.
+        // First report changes to the records of cross-shard transactions. The replica must know which are open when it gets these answers.
         if let parts = table.takeTransactionRecordChanges() { after.insertRecordChangesEvent(parts) }
         let answers = try table.answerQueries(queries, at: time)
         if !answers.isEmpty { after.events.append(.readsAnswered(answers)) }
         return answers.count
     }
 
-    /// Ends the reads' time slice, and schedules the next one if reads still wait. New reads then wait for that slice too. Otherwise
-    /// hundreds of them, already queued on the executor, could run before the next entry is applied.
+    /// Ends the reads' time slice, and schedules the next one if reads are still waiting. New reads then wait for the next slice too.
+    /// Otherwise hundreds of reads already queued on the executor could run before the next entry is applied.
     private func endReadTimeSlice(_ applied: inout AppliedTable, _ after: inout ActionsAfterUnlock) {
         guard let delay = applied.endReadSliceReturningDelay() else { return }
         after.callbacks.append { [self] in enqueueUnlessClosing(after: delay) { [self] in performOrQueue(.resumeWaitingReads) } }
@@ -468,7 +467,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         var hashes: [TableHash] = []
         let count = try table.apply(rest, to: &outcomes, &hashes)
         if let expired = table.takeExpiredKeyAndFieldCounts(), isAnswered { environment.keyExpiryStatistics.add(expired) }
-        // Report any jump of the clock by which keys expire before the outcomes, since the replica needs the new time when it acts on them.
+        // Report any jump of the expiry clock before the outcomes, since the replica needs the new time to act on those outcomes.
         if let change = table.takeReportIfClockJumped() { after.events.append(.keyExpiryReported(change)) }
         let waiting = rest.dropFirst(count)
         if !waiting.isEmpty { table.backlog.append(isAnswered ? .apply(Array(waiting)) : .replay(Array(waiting))) }
@@ -495,21 +494,20 @@ enum TableWork: Sendable {
     case findExpiredKeys(UInt64, includingReported: Bool, onlyToKeepUp: Bool)
     /// Tells the replica that the entries that startup had left unapplied are now applied, up to this slot.
     case reportStartupReplayDone(to: Slot)
-    /// Calls the closure once all earlier work is done.
     case runCallback(@Sendable () -> Void)
 }
 
 /// What has to be sent, written or scheduled once the table's lock is released.
 private struct ActionsAfterUnlock: Sendable {
     var events: [StorageEvent] = []
-    /// The batch to write, if any. It is an array because an optional batch would make this struct large, and it is copied for each entry.
+    /// The batch to write, if any. An array keeps this struct smaller than an optional would, and the struct is copied for each entry.
     var batchesToWrite: [TableBatch] = []
     var mustStartBatchTimer = false
     var callbacks: [@Sendable () -> Void] = []
 
-    /// Inserts an event with changed records of cross-shard transactions, ahead of the `entriesApplied` event of the entries that changed
-    /// them. The leader has to know that a transaction has locked keys before it tells the coordinator so, since the coordinator's prepare
-    /// request may follow immediately.
+    /// Inserts an event with changed cross-shard transaction records before the `entriesApplied` event of the entries that changed them.
+    /// The leader must know of a transaction's locks before it reports them to the coordinator, whose prepare request may follow
+    /// immediately.
     mutating func insertRecordChangesEvent(_ parts: TransactionRecordChanges) {
         let start = events.lastIndex { if case .transactionRecordsChanged = $0 { true } else { false } } ?? 0
         events.insert(

@@ -16,10 +16,9 @@ package final class SerialThread: StorageExecutor {
         /// gets exactly one signal.
         var isAsleep = false
         var isStopping = false
-        /// The thread that `stop` has yet to join.
         var threadToJoin: pthread_t?
-        /// The thread's id, for `isCallerOnExecutor`. `threadToJoin` can't serve for that: the thread may already run before `init` sets
-        /// it, and may still run after `stop` has cleared it.
+        /// The thread's id, for `isCallerOnExecutor`. `threadToJoin` is not suitable: the thread may already be running before `init` sets
+        /// that property, and still be running after `stop` clears it.
         var ownThreadID: pthread_t?
     }
 

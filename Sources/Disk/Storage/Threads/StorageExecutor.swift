@@ -12,8 +12,8 @@ package protocol StorageExecutor: Sendable {
     func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void)
     /// Runs `work` on the caller's thread if no other work runs or waits, and returns its result. Otherwise returns false.
     func runIfIdle(_ work: () -> Bool) -> Bool
-    /// Like `runIfIdle`, for a read-only closure that takes its own locks. It does not occupy the executor, so closures that are enqueued
-    /// meanwhile can run at the same time.
+    /// Like `runIfIdle`, but for a read-only closure that takes its own locks. The executor stays free, so closures that are enqueued
+    /// meanwhile can run concurrently with `work`.
     func runReadOnlyIfIdle(_ work: () -> Bool) -> Bool
     /// Like `runReadOnlyIfIdle`, but can run `work` even while the executor is busy. It is for reads that need not see the effects of the
     /// closures that are already enqueued.

@@ -13,7 +13,6 @@ package final class ThreadPool: Sendable {
         var threads: [SerialThread] = []
         /// The threads without work, as a stack: the most recently used one is taken first.
         var idleThreads: [SerialThread] = []
-        /// Queues that have work and no thread.
         var queuesWaitingForThread: Deque<SerialQueue> = []
     }
 
@@ -154,8 +153,7 @@ package final class SerialQueue: StorageExecutor {
         return work()
     }
 
-    /// Lets the current thread leave this queue. Returns true if more closures were enqueued meanwhile, so that the queue still needs a
-    /// thread.
+    /// Returns whether the queue still needs a thread, because more closures were enqueued meanwhile. If not, it marks the queue as idle.
     private func keepThreadIfWorkIsLeft() -> Bool {
         state.withLock { state in
             state.hasThread = !state.pendingWork.isEmpty

@@ -16,7 +16,7 @@ struct ClosedLedgerFiles: Sendable {
     /// and deletes it. The link preserves the commits after that frame.
     static func walLinkPath(ofLedger path: String) -> String { path + "-wal.link" }
 
-    /// The path of a damaged ledger's repaired copy. While this file exists, it is valid instead of the ledger (`LedgerRepair`).
+    /// The path of a damaged ledger's repaired copy. While this file exists, it takes precedence over the ledger (`LedgerRepair`).
     static func repairedPath(ofLedger path: String) -> String { path + ".repaired" }
 
     init(path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
@@ -50,7 +50,7 @@ struct ClosedLedgerFiles: Sendable {
         return try position(of: pages)?.lagDescription(comparedTo: inFile) == nil ? pages : filePages
     }
 
-    /// Returns the contents if the ledger needs no repair, and has lost nothing. Nil if it is new.
+    /// Returns the ledger's contents, or nil if the ledger is new. Throws if it needs a repair or has lost commits.
     func checkedContents() throws(StorageError) -> LedgerContents? {
         try requireIntactWAL()
         let contents = try pages().withConnection(path) { (connection) throws(StorageError) in try LedgerContents(connection) }
@@ -64,7 +64,7 @@ struct ClosedLedgerFiles: Sendable {
         throw .ledgerDamaged(path, "its -wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop")
     }
 
-    /// Throws if the files show that the ledger once had a later position than `found`, or if they do not belong together.
+    /// Throws if the ledger has lost commits: its files record a later position than `found`, or they do not belong together.
     func requireNoLostCommits(_ found: LedgerContents) throws(StorageError) {
         let inFile = wal.frameCountSinceRestart > 0 ? try position(of: filePages) : nil
         if let lagDescription = inFile.flatMap(found.position.lagDescription) {
@@ -86,8 +86,9 @@ struct ClosedLedgerFiles: Sendable {
         }
     }
 
-    /// Throws if the `-wal` is missing and may have held commits. This is for a ledger without an `-end` file. That is normal in an older
-    /// release, where the `-shm` counts the uncheckpointed frames (<https://www.sqlite.org/walformat.html#the_wal_index_header>).
+    /// Checks a ledger that has no `-end` file, and throws if its `-wal` is missing and may have held commits. Older releases wrote no
+    /// `-end` file. For those, the `-shm` tells whether there were uncheckpointed frames
+    /// (<https://www.sqlite.org/walformat.html#the_wal_index_header>).
     private func requireWAL(schemaVersion: Int) throws(StorageError) {
         guard try fileSystem.byteCount(of: walPath) == nil else { return }
         guard schemaVersion < LedgerEndMarker.firstSchemaVersion else {
@@ -106,7 +107,7 @@ struct ClosedLedgerFiles: Sendable {
         guard linked.frameCountSinceRestart > wal.frameCountSinceRestart else { return false }
         guard wal.frameCountSinceRestart == 0 else { return linked.salts == wal.salts }
         if linked.hasDamagedSyncedCommit { return true }
-        // Use the link only if the main file is behind it. A shell that checkpointed all commits may have changed that file since.
+        // Use the linked WAL only if it is ahead of the main file. A `sqlite3` shell may have checkpointed it and changed that file since.
         guard let withLink = try position(of: filePages.overlaid(with: linked, at: linkPath), readsLog: true) else { return false }
         guard let inFile = try position(of: filePages, readsLog: true) else { return true }
         return inFile.lagDescription(comparedTo: withLink) != nil

@@ -1,7 +1,7 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// The verified part of a ledger that startup needs: its header and position. Reading it also checks all entries not known to be chosen.
+/// The ledger's header and position, verified, as startup needs them. Reading them also verifies all entries not known to be chosen.
 struct LedgerContents: Sendable {
     let header: LedgerHeader
     let position: LedgerPosition
@@ -18,7 +18,7 @@ struct LedgerContents: Sendable {
         position = LedgerPosition(bootCount: header.identity.replica.boot.count, header.acceptor, newestSlot: newest)
     }
 
-    /// The first chosen slot after `slot` whose row is compacted, missing or damaged. Nil if a table at `slot` can be rolled forward.
+    /// Returns the first chosen slot after `slot` whose row is compacted, missing or damaged, or nil if the log can be replayed from there.
     func firstGap(after slot: Slot, _ connection: borrowing Connection) throws(StorageError) -> Slot? {
         guard slot >= header.acceptor.compactedUpTo else { return slot.next }
         var expected = slot.next
@@ -51,8 +51,8 @@ struct LedgerContents: Sendable {
         return last
     }
 
-    /// Whether the log can't have gaps above `chosenUpTo`. That holds for a group's only member, which writes in order, once no older
-    /// configuration governs an undecided slot.
+    /// Whether the log must be free of gaps above `chosenUpTo`. That is so if this replica is the group's only member, since it then writes
+    /// slots in order, and if no earlier configuration applies to any undecided slot.
     private static func mustHaveContiguousLog(_ header: LedgerHeader) -> Bool {
         let history = header.configurationHistory
         guard history.hasSingleMember, let newest = history.configurations.last else { return false }

@@ -83,14 +83,14 @@ struct StartupPlanner {
                 return StartupPlan(ledger: ledger, source: source, pages: pages, contents: nil, table: .create)
             }
             if let owner { try contents.header.identity.owner.checkMatches(owner, path: ledgerPath) }
-            // Skip this check for an interrupted repair: the old files are half overwritten, and the copy has passed it before.
+            // Skip the check for lost commits when resuming a repair: the old files are half overwritten, and the copy has passed it.
             if case .finishRepair = ledger {} else { try source.requireNoLostCommits(contents) }
             let table = try TableStartupPlanner(startupPlanner: self, ledger: contents).decide(connection)
             return StartupPlan(ledger: ledger, source: source, pages: pages, contents: contents, table: table)
         }
     }
 
-    /// Checks SQLite's own structures in the ledger. A ledger has no page checksums, and row checksums cover neither header nor freelist.
+    /// Checks SQLite's own structures in the ledger, such as the header and the freelist, which no checksum in a ledger covers.
     private func checkStructure(_ connection: borrowing Connection, isCutShort: Bool) throws(StorageError) {
         let version = try Schema.checkCompatibility(connection, .ledger, suspectsDamage: true)
         guard version > 0 else { return }

@@ -15,7 +15,7 @@ struct TableExaminer {
     /// Why the page checksums are not enough to trust a table, so that all of its rows have to be checked.
     private enum FullCheckReason {
         case noChecksums
-        /// The caller wants all rows read, or release 0.6.0 stopped before it had checked them.
+        /// The caller has asked for a check of all rows, or release 0.6.0 was stopped before it had finished that check.
         case unchecked
         case suspectedDamage(String)
     }
@@ -74,8 +74,8 @@ struct TableExaminer {
         return table
     }
 
-    /// Describes how the main file is older, newer or shorter than the page checksums say, or returns nil. The `-wal` alone can't show
-    /// that. Each batch writes the state row, so that row's page tells the file's age.
+    /// Returns a message if the main file is older, newer or shorter than the page checksums imply, and otherwise nil. The `-wal` alone
+    /// can't show that. The file's age is judged by the page of the state row, which every batch writes.
     private func mainFileMismatch(_ history: ChecksumHistory, _ state: ChecksumHistory.RecoveredState) throws(StorageError) -> String? {
         if isFileAheadOfWAL { return "its -wal is older than its file" }
         let statePage = RecordScan.stateTableRootPage
@@ -90,7 +90,7 @@ struct TableExaminer {
         return beyondFile.contains { state.pageChecksums[$0] != PageChecksum.unknown && !pages.contains($0 + 1) } ? "it is cut short" : nil
     }
 
-    /// Returns the current checksums of `numbers` and of all pages in the write-ahead log.
+    /// Returns the actual checksums, by page number, of the pages in `numbers` and of all committed pages in the write-ahead log.
     private func newestChecksums(of numbers: Set<UInt32>) throws(StorageError) -> [UInt32: UInt32] {
         var found = Dictionary(wal.committedFrames.map { ($0.page, $0.checksum) }) { $1 }
         for number in numbers.sorted() where found[number] == nil {

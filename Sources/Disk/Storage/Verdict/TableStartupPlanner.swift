@@ -10,7 +10,7 @@ enum TableStartupPlan: Sendable {
         case log
         /// A copy of the damaged table's intact rows. The stored hashes have proven that no row is missing.
         case salvagedRows(RepairScratchFile, TableState)
-        /// An empty table, until a peer sends a snapshot. With `mayBeRepaired`, the damaged table is repaired if no peer does.
+        /// An empty table, until a peer sends a snapshot. With `mayBeRepaired`, the damaged table is repaired if no snapshot arrives.
         case peer(mayBeRepaired: Bool)
     }
 
@@ -60,10 +60,10 @@ struct TableStartupPlanner {
         return verdict
     }
 
-    /// Returns an examiner for the ledger's current table, or nil if that is missing. Throws if a table is ahead of the ledger's log.
+    /// Returns an examiner for the current table file, or nil if that file is missing. Throws if a table has applied slots beyond the log.
     func makeTableExaminer() throws(StorageError) -> TableExaminer? {
         let generations = try tableFiles.generationsOnDisk()
-        // Check newer table files only in a single-member group. Otherwise they may be peers' snapshots that are not installed yet.
+        // Check newer table files only in a single-member group. In a larger group they may be peers' snapshots that are not installed yet.
         for later in generations.sorted() where later > acceptor.tableGeneration && ledger.isOnlyMember {
             try requireLogReaches(
                 TableExaminer(path: ReplicaDirectory.tablePath(startupPlanner.directory, generation: later), startupPlanner))
@@ -74,7 +74,8 @@ struct TableStartupPlanner {
         return examiner
     }
 
-    /// Returns why the log can't roll a table at `slot` forward, or nil if it can. Peers can bridge a later gap with a snapshot.
+    /// Returns why the log can't be replayed onto a table at `slot`, or nil if it can. A gap after the log's start counts only in a
+    /// single-member group, since a peer's snapshot can otherwise bridge it.
     private func logGapDescription(_ slot: Slot, _ log: borrowing Connection) throws(StorageError) -> String? {
         guard slot >= acceptor.compactedUpTo else {
             return "\(path) is too old: it stands at slot \(slot), and the log begins behind slot \(acceptor.compactedUpTo)"
@@ -105,7 +106,8 @@ struct TableStartupPlanner {
         return try logGapDescription(proven.appliedUpTo, log) == nil ? .salvagedRows(copy, proven) : nil
     }
 
-    /// Returns the newest intact snapshot that the log continues. It must be quorum-confirmed, or it may share the table's damage.
+    /// Returns the newest intact snapshot onto which the log can be replayed. Only snapshots that a quorum has confirmed count, since
+    /// others may share the table's damage.
     private func newestUsableSnapshot(_ log: borrowing Connection) throws(StorageError) -> SnapshotOffer? {
         let folder = ReplicaDirectory.snapshotsPath(startupPlanner.directory)
         guard try fileSystem.names(in: startupPlanner.directory).contains("snapshots") else { return nil }
@@ -130,7 +132,7 @@ struct TableStartupPlanner {
         }
     }
 
-    /// Throws if the table is ahead of the log. Any intact state row shows that, with or without the `-wal`, even in a damaged table.
+    /// Throws if the table has applied slots beyond the log. Any intact state row, with or without the `-wal`, is enough to show that.
     private func requireLogReaches(_ table: TableExaminer) throws(StorageError) {
         for state in table.intactStateRows where state.incarnation == expectedState.incarnation {
             try requireLogReaches(state.appliedUpTo, of: table.path)

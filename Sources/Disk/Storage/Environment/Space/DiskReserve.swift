@@ -20,8 +20,7 @@ struct DiskReserve: Sendable {
     /// With less free disk space, stored snapshots are deleted and unfinished ones are abandoned. It is 1.5 times
     /// `freeBytesToAcceptWrites`, so that a table can still write one batch before clients' writes are refused.
     var freeBytesToKeepSnapshots: UInt64 { byteCount + byteCount / 2 }
-    /// With less free disk space, tables write smaller batches. Writes also wait if a long-running reader has made a write-ahead log too
-    /// long.
+    /// The free disk space below which tables write smaller batches, and writes wait if a reader has made a write-ahead log too long.
     var lowSpaceThresholdBytes: UInt64 { 2 * byteCount }
     /// The free disk space at which a deleted reserve file is created again: the file's size, plus enough to accept writes afterwards.
     var freeBytesToRecreateReserve: UInt64 { byteCount + freeBytesToResumeWrites }
@@ -31,7 +30,7 @@ struct DiskReserve: Sendable {
     var extraFreeBytesToStartSnapshot: UInt64 { byteCount / 2 }
     /// On a full disk, the most disk space that the batches of writes of all the node's tables may take together.
     var batchBudgetBytesOnFullDisk: UInt64 { byteCount / 4 }
-    /// How much of the reserve the write-ahead logs of all ledgers and tables may keep between their transactions.
+    /// The total size that the write-ahead logs of all ledgers and tables may keep between transactions while the disk is full.
     var walBytesKeptOnFullDisk: UInt64 { byteCount / 4 }
     /// The size up to which a write-ahead log may grow even on a full disk, while a reader keeps SQLite from restarting it.
     var walBytesAllowedOnFullDisk: UInt64 { byteCount / 8 }

@@ -67,8 +67,8 @@ struct FreeSpaceMonitor {
     /// Deletes the reserve file, and returns whether there was one.
     @discardableResult func releaseReserve() -> Bool { fileSystem.tryDeleteFile(reserveFilePath) }
 
-    /// Records that SQLite has found the disk full, and frees space by deleting the reserve file. Returns false if `hasFreeSpace` has just
-    /// changed to false, and nil if it was false already.
+    /// Records that SQLite has found the disk full, and frees space by deleting the reserve file. Returns the new value of `hasFreeSpace`
+    /// (false) if it has changed, and otherwise nil.
     mutating func releaseReserveAndMarkFull() -> Bool? {
         releaseReserve()
         return hasFreeSpace ? setAndReturnHasFreeSpace(false) : nil

@@ -51,9 +51,9 @@ struct SnapshotSpaceAllocator: Sendable {
         reserve.freeBytesToKeepSnapshots + (fileSystem.fileIdentity(of: DiskReserve.path(in: nodeDirectory)) == nil ? reserve.byteCount : 0)
     }
 
-    /// Claims disk space for the snapshot file at `path` to grow to `byteCount`, or renews the claim. It deletes snapshots that are not
-    /// being transferred, if that frees enough. Returns nil on success, and otherwise how much space is lacking to begin the snapshot
-    /// again. The caller must then delete the file and call `releaseClaimedSpace`.
+    /// Reserves disk space for the snapshot file at `path` to grow to `byteCount`, or renews the reservation. If that frees enough, it
+    /// deletes snapshots that are not being transferred. Returns nil on success. On failure it returns how much more space a new attempt
+    /// needs, and the caller must delete the file and call `releaseClaimedSpace`.
     func claimSpace(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
         registry.state.withLock { state in
             let folder = FileSystem.parentDirectory(of: path)

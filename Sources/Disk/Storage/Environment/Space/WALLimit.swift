@@ -4,7 +4,7 @@ import DecreeSQLite
 /// it, and appends instead. Once the WAL is long and disk space is low, writes wait until SQLite can restart it.
 struct WALLimit {
     private let frameLimitOnLowDiskSpace: Int
-    /// A write-ahead log with fewer frames never blocks a write, since even a short read transaction can make it that long.
+    /// The write-ahead log length, in frames, below which writes never wait. Even a short read transaction can make the log this long.
     private let framesAlwaysAllowed: Int
     private let lowSpaceThresholdBytes: UInt64
     private let fileSystem: any StorageFileSystem

@@ -2,8 +2,8 @@ import DecreeSQLite
 
 /// Truncates a write-ahead log (WAL) on a full disk, so that all WALs of a node can share the space freed by the reserve file (ADR 10).
 ///
-/// A WAL file keeps its largest size, even after a failed transaction, so the WALs of many replicas would use up the reserve for good. A
-/// WAL that has outgrown its share is therefore truncated. Other WALs keep their space, since another program might take it.
+/// A WAL file never shrinks by itself, even after a failed transaction, so the WALs of many replicas would permanently use up the reserve.
+/// Only a WAL that has outgrown its share is truncated. The others keep their space, since another program might take it if it were freed.
 struct WALTrimmer {
     private let walPath: String
     private let fileSystem: any StorageFileSystem

@@ -3,8 +3,8 @@ import DecreeReplica
 import DecreeRows
 package import DecreeSQLite
 
-/// A backup's copy of one shard's log: consecutive chosen entries, in a plain SQLite file or in `LogSegments`. A file is open only during a
-/// call, and only one batch of entries (a few megabytes) is in memory.
+/// A backup's copy of one shard's log: consecutive chosen entries, in a plain SQLite file or in `LogSegments`. A file is open only
+/// during a call, and only one batch of entries (a few megabytes) is in memory.
 ///
 /// The caller keeps track of the last valid slot, and passes it when it opens the log. Stored entries beyond that slot are overwritten.
 package final class BackupLog {
@@ -35,8 +35,8 @@ package final class BackupLog {
         )
     }
 
-    /// Opens a durable log in append-only segment files. Unlike a SQLite file, they stay consistent if an operator copies the backup's
-    /// directory while they grow. `copyCount` returns how many such copies have begun. Whenever it rises, a new segment starts.
+    /// Opens a durable log in append-only segment files. Unlike a SQLite file, these stay consistent if an operator copies the backup's
+    /// directory while they grow. `copyCount` returns how many such copies have begun. A new segment starts whenever that count rises.
     package convenience init(
         segments prefix: String, after start: Slot, through last: Slot, environment: StorageEnvironment,
         copyCount: @escaping () -> Int = { 0 }
@@ -45,8 +45,8 @@ package final class BackupLog {
         segments = LogSegments(prefix, environment.fileSystem, externalCopiesStarted: copyCount)
     }
 
-    /// Appends the entries in a reply to `DECREE LOG READ`, and returns up to which slot the replying node has entries. Returns nil if the
-    /// reply is malformed, or does not begin right after `lastSlot`.
+    /// Appends the entries in a reply to `DECREE LOG READ`, and returns the last slot that the replying node has available. Returns nil if
+    /// the reply is malformed, or does not begin right after `lastSlot`.
     package func append(logReadReply bytes: [UInt8]) throws(StorageError) -> Slot? {
         guard let page = try? LogPage(bytes: bytes) else { return nil }
         guard let first = page.entries.first else { return min(page.lastAvailableSlot, lastSlot) }
@@ -73,8 +73,8 @@ package final class BackupLog {
         try transaction.commit()
     }
 
-    /// Stores the time to use for entries whose own timestamps lie in the future. It replaces the stored corrections that begin at the same
-    /// slot or later.
+    /// Stores the corrected write time for a range of entries whose timestamps lie in the future. It replaces any stored corrections that
+    /// begin at the same slot or later.
     package func addStampCorrection(_ correction: EntryWriteTimes.FutureStampCorrection) throws(StorageError) {
         if let segments { return try segments.addStampCorrection(correction) }
         let connection: Connection = try connect()
@@ -122,8 +122,8 @@ package final class BackupLog {
         return page
     }
 
-    /// Returns the last entry that can be read without a gap, and the damage that stopped the reading. `damage` is nil if the files just
-    /// end there.
+    /// Reads the log from its start, and returns the last entry before any gap or damage. `damage` is the error that stopped the reading,
+    /// or nil if the files simply ended.
     package func lastReadableEntry() throws(StorageError) -> (row: SlottedEntry?, damage: StorageError?) {
         var found: SlottedEntry?
         do throws(StorageError) {

@@ -93,16 +93,16 @@ package struct BackupTable: Sendable {
         }
     }
 
-    /// Applies the entries that `settleUnfinishedWrites` has returned for another copy of the same table. Does nothing unless the first of them is
-    /// for this copy's next slot.
+    /// Applies the entries that `settleUnfinishedWrites` returned for another copy of the same table. Does nothing unless they begin at
+    /// this copy's next slot.
     package func replaySettlementEntries(_ entries: [SlottedEntry], _ observer: ReplayObserver) throws(StorageError) {
         guard try entries.first?.slot == appliedPosition().slot.next else { return }
         try withOpenTable(observer) { (table, _) throws(StorageError) in try table.replay(entries) }
     }
 
-    /// Leaves no unfinished command or transaction in the table. It completes partly applied commands, cancels the writes that wait for
-    /// locks, commits the cross-shard transactions that `commits` names, and aborts the others. To do so it makes up log entries, which the
-    /// cluster's log does not have, applies them, and returns them.
+    /// Resolves all unfinished commands and transactions in the table. It completes partly applied commands, cancels the writes that wait
+    /// for locks, commits the cross-shard transactions in `commits`, and aborts the others. It does so by applying synthetic log entries,
+    /// which are not in the cluster's log, and returns those entries.
     package func settleUnfinishedWrites(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
         guard !Self.nextSettlementMutations(try deferredCommands(), commits).isEmpty else {
             return []
@@ -117,8 +117,8 @@ package struct BackupTable: Sendable {
         return added
     }
 
-    /// Like `settleUnfinishedWrites`, but does not abort the transactions that are missing from `commits`. They stay open for an operator to
-    /// inspect.
+    /// Like `settleUnfinishedWrites`, but does not abort the transactions that are missing from `commits`. They stay open for an operator
+    /// to inspect.
     package func settleAllButUndecidedTransactions(
         committing commits: [TransactionID: [PreparedSlot]], _ observer: ReplayObserver = ReplayObserver()
     )
@@ -204,7 +204,7 @@ package struct BackupTable: Sendable {
     {
         guard let state = try TableState.read(openForReading()) else { throw StorageError(.damaged, "\(path) has no state row") }
         var group = try ConfigurationHistory.read(openForReading())
-        // This nested function closes the table on return. Only then can its write-ahead log be removed.
+        // Use a nested function so that the table is closed when it returns. Only then can the write-ahead log be removed.
         func apply() throws(StorageError) {
             let checksums = PageChecksums(PageMap(unknownBytes: try environment.fileSystem.byteCount(of: path) ?? 0))
             var table = try TableBeingOpened(

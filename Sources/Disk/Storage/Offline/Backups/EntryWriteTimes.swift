@@ -4,8 +4,8 @@ package import DecreePaxos
 /// leader's wall clock. But a leader whose clock is ahead writes stamps in the future, and so do its successors, since stamps never
 /// decrease. The backup records a corrected time for such entries when it fetches them.
 package struct EntryWriteTimes {
-    /// The write time to assume for a range of entries whose stamps lay in the future when the backup fetched them. None of these entries
-    /// was acknowledged before that time.
+    /// A corrected write time for a range of log entries whose timestamps lay in the future when the backup fetched them. None of these
+    /// entries was acknowledged before the corrected time.
     package struct FutureStampCorrection {
         package let correctedSlots: ClosedRange<Slot>
         package let correctedUnixMilliseconds: UInt64
@@ -23,8 +23,8 @@ package struct EntryWriteTimes {
     private let stampCorrections: [FutureStampCorrection]
     /// Element `i` is the smallest corrected time in `stampCorrections[i...]`.
     private let correctedTimeSuffixMinima: [UInt64]
-    /// Whether the last entry's stamp was still ahead of the nodes' clocks when the backup last polled the cluster. Only then are write
-    /// times capped by `latestPossibleWriteTime(of:)`. Otherwise the stamps may be right, and the clocks were just slow for a while.
+    /// Whether the last entry's timestamp was still ahead of the nodes' clocks when the backup last polled the cluster. Only then are write
+    /// times capped by `latestPossibleWriteTime(of:)`. If not, the timestamps may be right, and the clocks only slow for a while.
     package var isLastStampAheadOfNodeClocks: Bool = false
 
     init(stampCorrections: [FutureStampCorrection]) {
@@ -49,9 +49,9 @@ package struct EntryWriteTimes {
         return low
     }
 
-    /// Returns the latest time at which the entry can have been written: the earliest corrected time of any later entry. This assumes that
-    /// the nodes' clocks were set back in between, and have been right since. Returns nil unless the entry's own time exceeds that bound by
-    /// more than the tolerated clock skew.
+    /// Returns an upper bound for the entry's write time: the earliest corrected time of any later entry. Returns nil unless the entry's
+    /// own time exceeds that bound by more than the tolerated clock skew. The bound assumes that the nodes' clocks were set back between
+    /// the two entries, and have been right since.
     package func latestPossibleWriteTime(of row: SlottedEntry) -> UInt64? {
         let time = stampCorrection(of: row.slot)?.correctedUnixMilliseconds ?? row.entry.stamp.rawValue
         guard let later = correctedTimeSuffixMinima.dropFirst(stampCorrectionCount(startingAtOrBefore: row.slot)).first else {

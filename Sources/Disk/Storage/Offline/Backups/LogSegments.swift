@@ -27,7 +27,7 @@ final class LogSegments {
     private let pathPrefix: String
     private let fileSystem: any StorageFileSystem
     private let externalCopiesStarted: () -> Int
-    /// How many copies of the backup's directory had begun at the last append. If another has begun since, a new segment starts.
+    /// The value of `externalCopiesStarted` at the last append. If a copy of the directory has begun since, a new segment is started.
     private var externalCopiesAtLastAppend: Int = 0
     private var cachedSegmentStartSlots: [Slot]?
     private var knownByteCount: UInt64?
@@ -37,8 +37,8 @@ final class LogSegments {
     private static let segmentRolloverBytes: UInt64 = 4 << 20
     private static let frameHeaderBytes: Int = 24
 
-    /// `prefix` is the segments' path without `.SLOT.log`, and has to include a directory. `externalCopiesStarted` returns how often another
-    /// program, such as `rsync`, has begun to copy that directory.
+    /// `prefix` is the segments' path without `.SLOT.log`, and has to include a directory. `externalCopiesStarted` returns how often
+    /// another program, such as `rsync`, has begun to copy that directory.
     init(_ prefix: String, _ fileSystem: any StorageFileSystem, externalCopiesStarted: @escaping () -> Int) {
         self.pathPrefix = prefix
         self.fileSystem = fileSystem
@@ -47,8 +47,8 @@ final class LogSegments {
 
     /// Appends consecutive entries, and syncs them. The name of a new segment file is durable only once the caller syncs the directory.
     ///
-    /// A killed backup process may have left segments beyond the last slot that it recorded. They are rewritten under the same names
-    /// instead of deleted. An incremental copy of the directory could keep a deleted segment, which would hide later entries in that copy.
+    /// A killed backup process may have left segments beyond its last recorded slot. These are overwritten under the same names, and never
+    /// deleted. If they were deleted, an incremental copy of the directory could keep the old file, which would hide later entries there.
     func append(_ entries: [SlottedEntry]) throws(StorageError) {
         var rest = entries[...]
         while let first = rest.first?.slot {
@@ -99,8 +99,8 @@ final class LogSegments {
         return page
     }
 
-    /// Returns the times that the backup has recorded for entries whose leader's clock was ahead of its own, ascending by slot. It reads
-    /// all segments up to `end`.
+    /// Returns the corrected write times of entries whose timestamps lay in the future, ascending by slot. It reads all segments up to
+    /// `end`.
     func stampCorrections(through end: Slot) throws(StorageError) -> [EntryWriteTimes.FutureStampCorrection] {
         var all: [EntryWriteTimes.FutureStampCorrection] = []
         for first in try segmentStartSlots() where first <= end {

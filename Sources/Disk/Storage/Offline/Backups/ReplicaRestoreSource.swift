@@ -2,8 +2,8 @@ import DecreeInvariants
 import DecreePaxos
 package import DecreeSQLite
 
-/// What a restore takes from a stopped replica: its log after the last damaged entry, and the oldest intact snapshot or table that this
-/// part of the log can roll forward.
+/// The files that a restore reads from a stopped replica: the part of its log after the last damaged entry, and the oldest intact snapshot
+/// or table onto which that part can be replayed.
 package struct ReplicaRestoreSource {
     package let replica: StoredReplica
     /// The slot after which the log is complete and intact.
@@ -16,7 +16,7 @@ package struct ReplicaRestoreSource {
         // Ignore an unreadable table here, since a snapshot or the log alone may be enough.
         let damage = try replica.log.scanEntriesAndDamage(appliedUpTo: (try? replica.table())?.appliedUpTo ?? .none)
         // Damage in a slot that is not known to be chosen is fatal, since an accepted entry may be lost. The scan above covers the whole
-        // log to find it, because the damaged row may sit at the row id of a chosen slot.
+        // log, because such a damaged row may be misplaced at the row id of a chosen slot.
         if let slot = damage.damagedUndecidedSlots.first?.lowerBound {
             throw .damaged(replica.ledgerPath, "it has no sound row at slot \(slot)")
         }
@@ -67,7 +67,7 @@ package struct ReplicaRestoreSource {
                 open[row.slot] = row
             }
         }
-        // Damage in the others' logs is ignored here, since `intersectsEveryQuorum` does not count such a replica.
+        // Ignore damage in the other replicas' logs. That is safe, since `intersectsEveryQuorum` does not count a damaged replica.
         for other in others { _ = try other.log.scanEntriesAndDamage(after: chosenUpTo, keepHighestBallots) }
         let log = BackupLog(path: logPath, after: logIntactAfterSlot, environment: .onRealFileSystem())
         try replica.log.forEachEntryBatch(after: logIntactAfterSlot) { (rows) throws(StorageError) in

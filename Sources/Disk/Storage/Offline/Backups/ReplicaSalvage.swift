@@ -19,7 +19,7 @@ package struct ReplicaSalvage {
         let replica = try? StoredReplica(directory: replicaDirectory)
         var files = StoredReplica.snapshots(in: replicaDirectory)
         for generation in try TableFiles(replicaDirectory, FileSystem()).generationsOnDisk().sorted() {
-            // The table has reached at least `compactedUpTo`, since the ledger compacts only entries that the table has.
+            // Use `compactedUpTo` as a lower bound for the table's slot, since the ledger compacts only entries that the table has applied.
             files.append((replica?.compactedUpTo ?? .none, ReplicaDirectory.tablePath(replicaDirectory, generation: generation)))
         }
         var tables: [(slot: Slot, path: String)] = []
@@ -59,8 +59,8 @@ package struct ReplicaSalvage {
         try body(merged)
     }
 
-    /// Picks the replica that would lose the fewest keys once the others have filled its gaps, and salvages it into `table` and a log at
-    /// `logPath`. In that comparison, each slot by which a replica lags behind the newest one counts as one lost key.
+    /// Salvages the best of `replicas` into `table` and a log at `logPath`. The best one loses the fewest keys after the others have filled
+    /// its gaps. Each slot by which a replica lags behind the newest one counts as one lost key.
     package static func salvageTableAndLog(
         bestOf replicas: [ReplicaSalvage], to table: BackupTable, logPath: String, as owner: ReplicaOwner
     )

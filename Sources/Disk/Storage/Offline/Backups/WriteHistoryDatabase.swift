@@ -14,7 +14,7 @@ package final class WriteHistoryDatabase {
 
         let slot: Slot
         let indexInLogEntry: Int
-        /// The last number in the command's name, `SHARD:SLOT.POSITION`. Nil if its name is just `SHARD:SLOT`.
+        /// The `POSITION` in the command's displayed id, `SHARD:SLOT.POSITION`. Nil if the id is just `SHARD:SLOT`.
         let displayedPosition: Int?
         let stamp: Stamp
         let originNodeName: String?
@@ -40,8 +40,8 @@ package final class WriteHistoryDatabase {
     }
 
     private let path: String
-    /// The shard being added, and for each Redis database the last rowid of `logged_keys` at its latest flush (or before the shard's first
-    /// row). The next `FLUSHDB` or `FLUSHALL` is listed as deleting the keys in all later rows.
+    /// The shard being added, and one rowid of `logged_keys` for each Redis database: the last row before its latest flush, or before the
+    /// shard's first row. The keys in all later rows are listed as deleted by the next `FLUSHDB` or `FLUSHALL`.
     private var keyRowIDsAtLastFlush: (shard: String, lastRows: [Int64])?
 
     package init(path: String) throws(StorageError) {

@@ -3,9 +3,9 @@ import DecreeSQLite
 /// Lets tools read a ledger, table or snapshot without changing or creating any file, whether its node runs or not. The `Stored…` and
 /// `…Verification` types of this folder are built on it.
 ///
-/// A file with a write-ahead log is opened read-only. SQLite locks it as for every reader, and such a connection can't checkpoint the log,
-/// or delete it when it closes. A file without a log is not in use, since a running node always has one. Opening it in the usual way would
-/// create a log, so it is read as immutable.
+/// A file with a write-ahead log (WAL) is opened read-only. Such a connection takes the usual read locks, but can't checkpoint or delete
+/// the WAL. A file without a WAL is not in use, since a running node always has one. It is opened as immutable, because opening it in the
+/// usual way would create a WAL.
 enum ReadOnlyAccess {
     private static let readAttemptsMax = 10
 
@@ -17,8 +17,8 @@ enum ReadOnlyAccess {
             // Do not open an empty file, since SQLite would delete its write-ahead log.
             guard try FileSystem().byteCount(of: path) ?? 0 > 0 else { return nil }
             if hasWAL(path) { return try runReadTransaction(path, .readOnly, kind, body) }
-            // An immutable read takes no locks. If a log has appeared since, a node has started and may have changed the file during the
-            // read, so discard the result or error and try again.
+            // An immutable read takes no locks. If a write-ahead log exists afterwards, a node has started and may have changed the file
+            // during the read, so discard the result or error and try again.
             let outcome = Swift.Result { () throws(StorageError) in try runReadTransaction(path, .immutable, kind, body) }
             if !hasWAL(path) { return try outcome.get() }
         }
@@ -36,7 +36,7 @@ enum ReadOnlyAccess {
     ) throws(StorageError) -> Result? {
         let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
         try connection.execute("BEGIN")
-        // Like a node, treat a changed file header as damage: always in a ledger, and in a table if it has page checksums.
+        // Treat an unexpected file header as damage, as a node does, if the file is a ledger, or a table with page checksums.
         let isOfNode = kind == .ledger || FileLookup.mayExist(path + TableFiles.pageChecksumsFileSuffix)
         let version = try Schema.checkCompatibility(connection, kind, suspectsDamage: isOfNode)
         return version == 0 ? nil : try body(connection)

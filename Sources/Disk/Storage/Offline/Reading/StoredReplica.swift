@@ -39,8 +39,8 @@ package struct StoredReplica: Sendable {
         self.directory = directory
         self.header = header
         lastLogSlot = max(try header.segmentMap.newestSlot(connection), header.acceptor.compactedUpTo)
-        // Take the initial members from the configuration at slot 0, which a member that joined later got with its snapshot. Fall back on
-        // the SQL table `genesis`, which has rows only on a founding member.
+        // Take the initial members from the configuration at slot 0. A member that joined later got that configuration with its snapshot.
+        // Fall back on the SQL table `genesis`, which has rows only on a founding member.
         let genesis = try MembershipTables.readFoundingMembers(connection)
         recordedBootstrapMembers = header.configurationHistory.configurations.first { $0.slot == .none }?.configuration.members ?? genesis
     }
@@ -96,8 +96,8 @@ package struct StoredReplica: Sendable {
     }
 
     /// Whether this replica and the `others` together intersect every quorum that may have chosen a slot after `chosenUpTo`. If so, their
-    /// logs hold every chosen entry. The quorums of a configuration that one of them has merely accepted count too, since that
-    /// configuration may have been chosen without their knowledge.
+    /// logs hold every chosen entry. A configuration that any of these replicas has only accepted is considered too, since it may have been
+    /// chosen without their knowledge.
     package func intersectsEveryQuorum(with others: [StoredReplica]) throws(StorageError) -> Bool {
         let alpha = UInt64(header.configurationHistory.settings.last?.settings.alpha ?? Settings().alpha)
         let governing = configurations.lastIndex { $0.slot.rawValue &+ alpha <= chosenUpTo.rawValue &+ 1 }

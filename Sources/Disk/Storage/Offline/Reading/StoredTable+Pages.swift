@@ -4,7 +4,7 @@ package import DecreeSQLite
 extension StoredTable {
     private static let pagesPerRead = 256
 
-    /// Throws if the table is damaged. That takes one sequential read if all pages match their checksums, and `checkRows` otherwise.
+    /// Throws if the table is damaged. It first verifies the page checksums in one sequential read, and checks all rows only if that fails.
     package func checkPagesOrRows() throws(StorageError) {
         // The read transaction keeps a running node from checkpointing later commits into the file meanwhile.
         let isIntact = try ReadOnlyAccess.withConnection(path, .table) { (connection) throws(StorageError) in

@@ -1,7 +1,7 @@
 package import DecreeSQLite
 
-/// Samples the keys of a table's file, to estimate how its bytes are spread over the key range. Each sampled key comes with the bytes of
-/// all rows that it stands for. The work is bounded, whatever the size of the table.
+/// Samples the keys of a table's file, to estimate how its bytes are spread over the key range. Each sampled key is weighted with the size
+/// of all rows that it represents. The work is bounded, whatever the size of the table.
 package enum TableSample {
     /// The row ids are divided into at most this many equal ranges. The first rows of each range are sampled, and stand for all of it.
     private static let rowIDRangeCountMax: Int64 = 2048

@@ -4,7 +4,6 @@ package import DecreeSQLite
 package struct VerificationFinding: Hashable, Sendable, CustomStringConvertible {
     /// How serious a finding is, from least to most.
     package enum Severity: Hashable, Sendable, Comparable {
-        /// No problem.
         case intact
         /// A problem that the node repairs by itself.
         case repairable
@@ -17,7 +16,6 @@ package struct VerificationFinding: Hashable, Sendable, CustomStringConvertible 
     }
 
     package let severity: Severity
-    /// The file that the finding is about.
     package let path: String
     package let message: String
 

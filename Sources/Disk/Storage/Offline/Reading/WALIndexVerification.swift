@@ -8,7 +8,7 @@ package enum WALIndexVerification {
         guard ReadOnlyAccess.hasWAL(path), try FileSystem().byteCount(of: path) ?? 0 > 0 else { return }
         let connection = try Connection(path: path, access: .readOnly, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
         let verdict = try connection.auditLogIndex()
-        // A commit missing from the index matters only while the node runs. If it was killed, it never acknowledged that commit.
+        // A commit that the index lacks matters only while the node is running. A killed node never acknowledged that commit.
         guard verdict == .damaged || verdict == .lacksCommit && isNodeRunning else { return }
         let advice =
             isNodeRunning ? "ask again in a minute, or restart the node" : "end the programs that have the file open, and ask again"

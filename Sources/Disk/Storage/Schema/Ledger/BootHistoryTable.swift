@@ -5,7 +5,7 @@ import DecreeSQLite
 /// Reads and writes the ledger's SQL table `starts`, which has one row for each boot of this replica. If a peer remembers a boot that is
 /// not listed, this directory was rolled back to an older copy (docs/internals/rollback.md).
 enum BootHistoryTable {
-    /// How many boots the ledger remembers. If a peer reports an even older boot of this replica, that can't be verified. The replica then
+    /// The number of boots that the ledger remembers. If a peer reports an older boot of this replica, the replica can't verify it. It then
     /// assumes that its directory was rolled back to an older copy, and stops voting.
     static let bootsKeptMax: UInt64 = 10_000
 
@@ -29,8 +29,8 @@ enum BootHistoryTable {
         return starts
     }
 
-    /// Adds the checksum to the one row that the schema migration has put into the new SQL table `starts`. That row is for the last boot
-    /// under an older release, which gave boots no random number, so it gets 0.
+    /// Adds a checksum to the single row that the schema migration inserted into the new SQL table `starts`. That row records the last boot
+    /// under an older release. Such boots had no random number, so 0 is stored instead.
     static func backfillChecksum(_ connection: borrowing Connection) throws(StorageError) {
         guard let boot = try connection.integer("SELECT boot FROM starts") else { return }
         try add(Boot(count: UInt64(boot), number: 0), connection)

@@ -68,8 +68,8 @@ extension LogSegmentMap {
         return fits && slotted.slot <= compactedUpTo ? .leftoverOfCompactedSlot : .damaged(misplaced: slotted.slot)
     }
 
-    /// Checks the first row after a segment's row ids, since it may really be a row of the segment with a corrupted id. Returns the damage,
-    /// or nil if the row is at its slot's row id and the next row has a higher id.
+    /// Checks the first row beyond a segment's row ids, which may really belong to the segment and have a corrupted id. Returns the damage,
+    /// or nil if that row has the right id for its slot and the row after it has a higher id.
     private func detectMisplacedRowPastSegment(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError)
         -> ScannedLogRow?
     {

@@ -21,13 +21,13 @@ struct LogSegmentMap: Hashable, Sendable {
     private(set) var segments: [Segment] = []
     /// The blocks of row ids that no segment occupies, but that still contain the rows of compacted entries.
     private(set) var freeBlocksWithLeftoverRows: Set<Int64> = []
-    /// The slot up to which the compacted rows of the oldest segment have been deleted. That segment keeps its row ids until all of its
-    /// slots are compacted.
+    /// The slot up to which the oldest segment's compacted rows have been deleted from the file. That segment keeps its block of row ids
+    /// until all of its slots are compacted.
     private(set) var rowsDeletedUpTo = Slot.none
 
     static let slotsPerSegmentMax: Int64 = 1 << 20
-    /// How many free blocks of row ids keep their old rows, for new entries to overwrite, instead of being emptied. A busy log keeps more,
-    /// up to twice the number of its segments, since it frees and refills about that many between two syncs of the table.
+    /// The number of free row id blocks whose old rows are left for new entries to overwrite, instead of being deleted. A busy log keeps up
+    /// to twice its number of segments, since it frees and refills about that many blocks between two syncs of the table.
     static let leftoverBlocksKeptForReuse = 8
     /// A sanity limit for segment and block numbers. No real log reaches it, so a higher stored number means damage.
     private static let segmentNumberMax: Int64 = 1 << 40
@@ -116,8 +116,8 @@ struct LogSegmentMap: Hashable, Sendable {
         !freeBlocksWithLeftoverRows.isEmpty || leftoverRowIDsInFirstSegment(compactedUpTo) != nil
     }
 
-    /// Whether more free blocks of row ids contain old rows than new entries would soon overwrite, so that some rows should be deleted. The
-    /// limit is lower for a log that has long been idle.
+    /// Whether some compacted rows should be deleted, because they fill more free blocks of row ids than new entries will soon overwrite.
+    /// The limit is lower if the log has been idle for a long time.
     func hasTooManyLeftoverBlocks(isLongIdle: Bool) -> Bool {
         freeBlocksWithLeftoverRows.count
             > (isLongIdle ? Self.leftoverBlocksKeptForReuse : max(Self.leftoverBlocksKeptForReuse, 2 * segments.count))

@@ -29,7 +29,7 @@ struct AppliedTable: ~Copyable {
     struct NonRowState: Sendable {
         fileprivate(set) var tableState: TableState
         fileprivate(set) var machine: StateMachine
-        /// The state machine as of the last batch. The next batch writes only what differs from it.
+        /// The state machine's auxiliary state (all but the keys) as of the last batch. The next batch writes only the differences.
         fileprivate var machineAtLastBatch: AuxiliaryStateTables
         fileprivate var recentTableHashes: [TableHash] = []
         fileprivate var rowsHashHistory: RowsHashHistory
@@ -52,7 +52,7 @@ struct AppliedTable: ~Copyable {
     private(set) var isBatchInFlight = false
     /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
     private var fileWriteWaiters: [(slot: Slot, then: @Sendable () -> Void)] = []
-    /// Set while a snapshot that is being copied waits for one more batch with the newest changes. It is called with that batch's slot.
+    /// The callback of a snapshot copy that waits for one more batch with the newest changes. It receives that batch's last slot.
     var onSnapshotBatchWritten: (@Sendable (Slot) -> Void)?
     private var expiryReporter = ExpiryReporter()
     var backlog = TableBacklog()
@@ -68,13 +68,13 @@ struct AppliedTable: ~Copyable {
     private let fileSystem: any StorageFileSystem
     private(set) var eventRecorder: ApplyEventRecorder
     private var hasAskedForLongCommandStep: Bool = false
-    /// Set while a snapshot is about to replace this table. The table then applies no entries, answers no reads, and forms no batch.
+    /// Whether a snapshot is about to replace this table. The table then applies no entries, answers no reads, and forms no batch.
     var isPausedForSnapshotInstall = false
 
     static let recentTableHashesMax = 64
 
-    /// Creates the table over the file at `path`, which holds `state` and which the caller keeps open for writing. `isRollingForward` means
-    /// that startup is about to replay the log into it, before it serves clients.
+    /// Creates the table on top of the file at `path`, whose state row is `state`. The caller keeps the file open for writing.
+    /// `isRollingForward` means that startup is about to replay the log into the table, before it serves clients.
     init(
         path: String, checksums: PageChecksums, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false,
         environment: StorageEnvironment,
@@ -121,13 +121,12 @@ struct AppliedTable: ~Copyable {
     mutating func resizeCaches(byteCount: Int, isIdle: Bool) throws(StorageError) {
         try endReadTransaction()
         try rows.resizeCaches(byteCount: byteCount)
-        // The last batch normally stays in memory until the next one replaces it. To free it, an idle table replaces it with an empty
-        // batch.
+        // Free the last batch of an idle table by taking an empty batch, since a batch stays in memory until the next replaces it.
         if isIdle, !hasUnbatchedChanges, !isBatchInFlight, !isPausedForSnapshotInstall { _ = rows.takeBatch() }
         if isIdle { nonRowState.rowsHashHistory.freeOldStringVersions(isIdle: true) }
     }
 
-    /// Returns a scan of the key index to fill `RowIDHints`, if enough look-ups have lacked a row id hint. The caller has to run it.
+    /// Returns a scan of the key index that fills the row id cache (`RowIDHints`), or nil if none is due. The caller has to run it.
     func claimHintScan() -> RowIDHintScan? {
         guard rows.rowCache.rowIDHints.claimScan(keyCount: rows.count) else { return nil }
         return RowIDHintScan(
@@ -141,8 +140,8 @@ struct AppliedTable: ~Copyable {
         return true
     }
 
-    /// Closes the reading connection too, after the writer has closed the file of an idle table. `written` is the state of the closed file.
-    /// Nothing happens if a snapshot has replaced that file since.
+    /// Closes the reading connection, after the writer has closed an idle table's file. `written` is the state of the closed file. Does
+    /// nothing if a snapshot has since replaced that file.
     func closeFileReader(at written: TableState) {
         if written.fileGeneration == nonRowState.tableState.fileGeneration { rows.fileReader.close(at: written) }
     }
@@ -159,7 +158,6 @@ struct AppliedTable: ~Copyable {
     /// Whether an applied entry has recorded which range of keys this shard serves.
     var knowsServedKeyRange: Bool { nonRowState.machine.transfers.incoming != nil }
 
-    /// Whether there are applied changes that are in no batch yet.
     var hasUnbatchedChanges: Bool { nonRowState.batchSchedule.hasUnbatchedEntries }
 
     /// Whether the changes for the next batch have reached their size limit. No entry is applied until they are handed to the writer.
@@ -170,15 +168,15 @@ struct AppliedTable: ~Copyable {
             pagedBytes: rows.memory.changesSinceLastBatch.pagedStringBytes)
     }
 
-    /// Whether entries and queries have to wait in the backlog: for a snapshot's installation, for the end of a yield of the thread
+    /// Whether entries and queries have to wait in the backlog: for a snapshot's installation, for the end of a pause of the queue
     /// (`ThreadYield`), or for the writer to catch up.
     var mustQueueWork: Bool { isPausedForSnapshotInstall || backlog.threadYield != nil || (isBatchInFlight && isNextBatchFull) }
 
     /// Whether a new entry or query can run immediately: nothing blocks the table, and no earlier work is queued.
     var isReadyForWork: Bool { !mustQueueWork && backlog.isEmpty }
 
-    /// Whether `work` is allowed to run ahead of the queued work. Only reads are, and only while the table has yielded its thread, for
-    /// example to wait for the disk.
+    /// Whether `work` may run ahead of the queued work. Only reads may, and only while the queue is paused (`ThreadYield`), for example to
+    /// wait for the disk.
     func mayOvertakeBacklog(_ work: TableWork) -> Bool {
         guard backlog.threadYield != nil, !isPausedForSnapshotInstall else { return false }
         return switch work {
@@ -207,8 +205,8 @@ struct AppliedTable: ~Copyable {
         eventRecorder.areClientsWaiting = isAnswered
     }
 
-    /// Returns whether the leader should propose the next step of a long command. It should if such a command needs a step, and there is
-    /// memory for the step's changes. Returns nil if the answer is the same as at the last call.
+    /// Returns whether the leader should propose the next step of a long command (one that is applied in several steps), or nil if that is
+    /// unchanged since the last call. The leader should if a step is needed and there is memory for its changes.
     mutating func takeNeedsStepIfChanged() -> Bool? {
         let wants =
             nonRowState.machine.deferred.needsStep
@@ -311,8 +309,8 @@ struct AppliedTable: ~Copyable {
     /// How many keys of upcoming commands are loaded together ahead of their use, from the disk or into the CPU cache.
     private static let lookAheadKeyCount = 128
 
-    /// Starts disk reads for the rows that `work` and the entries queued behind it need. If some rows are still missing, the table yields
-    /// its thread until they arrive.
+    /// Starts disk reads for the rows that `work` and the entries queued behind it need. If some rows are not in memory yet, the table
+    /// pauses its queue (`ThreadYield`) until they arrive.
     mutating func requestRowsFromDisk(for work: TableWork, followedBy works: ArraySlice<TableWork>) {
         guard !rows.memory.hasAllRowsInMemory, !nonRowState.tableState.incarnation.isWitness else { return }
         var loads: [TableBacklog.DiskLoad] = []
@@ -345,14 +343,14 @@ struct AppliedTable: ~Copyable {
             slotted.entry.forFirstKeyOfEachCommand { if rows.startDiskReads(Key($0), missing: &missing) { mayWriteCollections = true } }
         }
         if mayWriteCollections { elementPrefetch.enqueueIfDue(entries) }
-        // A command's keys after the first are found only by decoding it again. That is worth it only if the table has to wait for the disk
-        // anyway.
+        // Request the commands' other keys only if the table has to wait for the disk anyway, since finding those keys means decoding each
+        // command again.
         guard !missing.isEmpty else { return [] }
         return missing + rows.startDiskReads(entries.flatMap { $0.entry.commandKeysExceptFirst.prefix(Self.lookAheadKeyCount) })
     }
 
-    /// Starts disk reads for these entries' rows if earlier work already waits for the disk, so that the reads run in parallel. It covers
-    /// only the first key of each command.
+    /// Starts disk reads for the first key of each command in these entries, but only if earlier work is already waiting for the disk. The
+    /// new reads then run in parallel with that wait.
     mutating func requestRowsFromDisk(forLater entries: [SlottedEntry]) {
         if backlog.threadYield?.loadsAwaitingDisk.isEmpty == false { _ = rows.startDiskReads(Self.keysToLoadAhead(of: entries[...])) }
     }
@@ -375,7 +373,7 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Returns the delay after which the caller has to call `pollForRequestedPages`, and marks that call as scheduled. Returns nil if the
-    /// table has not yielded its thread, or if a call is already scheduled.
+    /// table's queue is not paused (`ThreadYield`), or if a call is already scheduled.
     mutating func claimNextDiskPollDelay() -> TimeSpan? {
         guard let yield = backlog.threadYield, !yield.isDiskPollScheduled else { return nil }
         backlog.threadYield?.isDiskPollScheduled = true
@@ -387,8 +385,7 @@ struct AppliedTable: ~Copyable {
     mutating func pollForRequestedPages() {
         guard var yield = backlog.threadYield.take(), let last = yield.loadsAwaitingDisk.last else { return }
         rows.fileReader.beginSharedTransaction()
-        // Poll only the last load, whose page was requested last. Once that page has arrived, every look-up can go one level
-        // deeper in the B-tree.
+        // Poll only the page that was requested last. Once it has arrived, all waiting look-ups can go one level deeper in the B-tree.
         guard yield.diskPollBackoff.admitPoll(forPageAt: pendingOffset(of: last)) else { return }
         if yield.diskPollBackoff.isFirstPollForPage { yield.loadsAwaitingDisk.removeAll { pendingOffset(of: $0) == nil } }
         yield.isDiskPollScheduled = false
@@ -410,7 +407,7 @@ struct AppliedTable: ~Copyable {
             return
         }
         rows.fileReader.beginSharedTransaction()
-        // During a replay, don't read the neighbours of a missing page along with it, or startup would take longer for a larger file.
+        // Don't prefetch neighbouring pages during a replay, since that would make startup slower for a larger file.
         rows.fileReader.nonblockingReads.prefetchesNeighbours = eventRecorder.areClientsWaiting
         defer { rows.fileReader.nonblockingReads.prefetchesNeighbours = true }
         rows.loadRowsAhead(Self.keysToLoadAhead(of: entries))
@@ -425,7 +422,7 @@ struct AppliedTable: ~Copyable {
         var fetchedCount = 0
         for slotted in entries {
             if isNextBatchFull { break }
-            // Yield the thread after an entry whose read has turned out too long for it. A series of them would otherwise delay the
+            // Pause after an entry with a read that was too long for this thread. Otherwise a series of such entries would delay the
             // outcomes of earlier entries, and other clients' reads.
             if exchange(&eventRecorder.didApplyLongRead, with: false), count > 0 {
                 backlog.threadYield = TableBacklog.ThreadYield()
@@ -476,8 +473,7 @@ struct AppliedTable: ~Copyable {
         waitingReads.isAwaitingTimeSlice = isReadTimeSliceUsedUp || waitingReads.isAwaitingDisk
         rows.costMeter.costUnits = 0
         guard waitingReads.isAwaitingDisk else { return waitingReads.isAwaitingTimeSlice ? .zero : nil }
-        // Try the later queued reads too, and ignore the results. This makes the disk fetch their pages while the first read waits for its
-        // own.
+        // Start the later queued reads too, and ignore their results. The disk then fetches their pages while the first read is waiting.
         if waitingReads.diskPollBackoff.isFirstPollForPage {
             let queries = waitingReads.upcomingQueries
             var keys: [Key] = []
@@ -512,13 +508,13 @@ struct AppliedTable: ~Copyable {
         return answers
     }
 
-    /// The answer to a query whose keys are locked, or nil if they are not.
+    /// Returns the failure with which to answer a query whose keys are locked, or nil if they are not locked.
     func failureIfLocked(_ query: Query, at time: ReadTime) -> Outcome? {
         guard nonRowState.machine.deferred.lock(query, for: time.deferredCommandsToAwait) else { return nil }
         return .failed(nonRowState.machine.deferred.hasStalledLock(query) ? .undecided : .locked)
     }
 
-    /// Answers one query, with `takesLong` if it is too long for this thread. Returns nil if the query has to wait for the disk.
+    /// Answers one query. The answer is `takesLong` if the query is too expensive for this thread, and nil if it must wait for the disk.
     private mutating func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
         if let failure = failureIfLocked(query, at: time) { return failure }
         if query.isFromClient { rows.costMeter.costUnitsMax = rows.costMeter.costUnits + Self.timeSlicesPerReadMax * readCostPerTimeSlice }
@@ -545,8 +541,8 @@ struct AppliedTable: ~Copyable {
     /// A client's read that costs more than this many time slices is abandoned on the table's thread, and starts again on another thread.
     private static let timeSlicesPerReadMax: Int = 4
 
-    /// Opens a read-only view of the current rows, for use on another thread. Nil if that fails, as for lack of file descriptors. The error
-    /// can be dropped: if the file is at fault, the table's next read meets it again and reports it.
+    /// Opens a read-only view of the current rows for another thread. Returns nil on failure, such as a lack of file descriptors. The error
+    /// is dropped: if the file is at fault, the table's next read gets the same error and reports it.
     func openView(onFailure: @escaping @Sendable (StorageError) -> Void) -> TableView? {
         try? TableView(rows.memory, over: rows.fileReader, onFailure: onFailure)
     }
@@ -770,8 +766,8 @@ struct AppliedTable: ~Copyable {
         return done
     }
 
-    /// The first slot that the file lacks. It is valid only while no batch is in flight, since it counts back over the entries that were
-    /// applied after the last batch.
+    /// The first slot that is not written to the file yet. Use it only while no batch is in flight, since it is computed by subtracting the
+    /// number of unbatched entries from the applied slot.
     private var firstUnwrittenSlot: Slot {
         invariant(!isBatchInFlight, "the file has all entries before those that the schedule counts")
         return Slot(nonRowState.tableState.appliedUpTo.rawValue - UInt64(nonRowState.batchSchedule.unbatchedEntryCount) + 1)

@@ -15,8 +15,8 @@ final class ApplyEventRecorder {
     /// The outcomes and key changes of deferred commands. Such a command runs in steps or waits for locked keys, so it finishes at a later
     /// entry than its own.
     private var deferredCommandOutcomes: [AppliedCommand] = []
-    /// For each write that is applied in several steps, by the slot of its entry: the last key for which it has sent keyspace
-    /// notifications. This keeps a later step from sending them again.
+    /// The last key for which each multi-step write has sent keyspace notifications, indexed by the write's slot. It keeps a later step
+    /// from sending them again.
     private var lastNotifiedKeyBySlot: [UInt64: Key] = [:]
 
     private var operatorNotices: [String] = []
@@ -29,7 +29,7 @@ final class ApplyEventRecorder {
     /// show them.
     var refusedCommands: [RefusedCommandTable.Row] = []
 
-    /// Observers of applied changes and of refused commands. Only offline tools that replay a log set them.
+    /// Only offline tools that replay a log set these two observers, of applied changes and of refused commands.
     var tracer: ReplayTracer?
     var onRefusedCommands: ((Slot, RefusedCommands) -> Void)?
 
@@ -58,9 +58,9 @@ final class ApplyEventRecorder {
         }
     }
 
-    /// Whether this replica has to compute the answer to a long read-only transaction in the log. It has to for a read from its own node.
-    /// It also has to for a read from a node that has no table of this shard: the leader answers such a read, and this replica may be the
-    /// leader. Such a read is recognized by its smaller `answerBytesMax`.
+    /// Whether this replica has to compute the answer to a long read-only transaction in the log. That is so in two cases: the read came
+    /// from this replica's own node, or from a node without a table of this shard. In the second case the leader answers, and this replica
+    /// may be the leader. That case is recognized by a smaller `answerBytesMax`.
     private func mustAnswerOnThisReplica(_ read: SessionCommand) -> Bool {
         read.session.node == localNode.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax + Outcome.overshootBytesMax
     }

@@ -7,12 +7,12 @@ import DecreePaxos
 /// Under load, nearly each row of a batch costs a page write, unless the batch is so large that many rows share a page. So under load a
 /// batch waits until it reaches its size limit, or for `timerIntervalsPerBatchMax` intervals.
 struct BatchSchedule {
-    /// The number of entries that are applied and in no batch yet.
+    /// The number of applied entries that are not part of any batch yet.
     private(set) var unbatchedEntryCount = 0
     /// The number of commands that are applied and in no batch yet. The size limits count commands, since one entry can hold several.
     private var unbatchedCommandCount = 0
     private var unbatchedEntryBytes = 0
-    /// Whether the entries that are in no batch yet may include a command, as opposed to only no-ops and configurations.
+    /// Whether the entries that are not part of any batch yet may include a command, as opposed to only no-ops and configurations.
     var hasUnbatchedCommands = false
     /// How many intervals of the batch timer the oldest change has waited for its batch.
     private var timerIntervalsWaited = 0
@@ -20,11 +20,11 @@ struct BatchSchedule {
     /// Whether the last interval of the batch timer has passed without a write.
     private var hadNoWriteInLastInterval = false
     private var writePauseDetector = WritePauseDetector()
-    /// How many batches have been formed since writes last paused or slowed to a few in each timer interval.
+    /// The number of batches formed under sustained load. It is reset when writes pause, or slow to a few per timer interval.
     private var consecutiveBatchesUnderLoad = 0
     private let staggerAmongReplicas: MaintenanceStagger
-    /// How many timer intervals of the startup period remain. In that period batches are put off, so that writing the replayed entries does
-    /// not compete with the elections. The first batch ends the period early, since an idle table runs no timer that could count it down.
+    /// The number of timer intervals left in the startup period, during which batches are postponed so as not to compete with elections for
+    /// the CPU. The first batch ends the period early, since an idle table has no running timer that could count it down.
     private var startupTimerIntervalsLeft: Int = 0
     private let limits: StorageLimits
     private let nodeMemoryBudget: WriteMemoryBudget
@@ -38,14 +38,14 @@ struct BatchSchedule {
     /// How many changes (commands, or changed keys and elements) fit into the free disk space even if all replicas of the node write a
     /// batch at the same time.
     private var guaranteedChangesPerBatch = Self.changesPerBatchFloor
-    /// How many changes fit into the spare disk space, which is the free space beyond a safety margin. It is divided among the node's
-    /// replicas that have unwritten commands.
+    /// The spare disk space (free space beyond a safety margin), expressed as the number of row changes that fit into it. It is shared
+    /// among the node's replicas that have unwritten commands.
     private var spareDiskSpaceInChanges = 0
 
     static let timerIntervalsPerBatchMax = 50
     private static let startupTimerIntervalCount = 20
-    /// A batch that changes long strings (`PagedString`) waits for further changes, since each such string is rewritten whole. It waits one
-    /// timer interval per this many bytes of them, up to `pagedStringDelayIntervalsMax` intervals.
+    /// A batch is delayed by one timer interval per this many bytes of changed long strings (`PagedString`), up to
+    /// `pagedStringDelayIntervalsMax` intervals. Such a string is rewritten whole, so it pays to collect more changes to it first.
     private static let pagedBytesPerIntervalOfDelay: Int = 512 << 10
     private static let pagedStringDelayIntervalsMax: Int = 20
     /// A batch with at most this many commands is written when the batch timer next fires, even if writes keep coming.
@@ -53,9 +53,9 @@ struct BatchSchedule {
     /// A short pause in the writes triggers a batch only if the batch has at most this many commands. With more, the pause is probably just
     /// a slow commit under load, and writing a batch would make the next commit slow too.
     private static let pauseTriggeredCommandsMax = 1024
-    /// Replaces `pauseTriggeredCommandsMax` just after startup. Writing a larger batch then would take CPU time from the elections.
+    /// The value used instead of `pauseTriggeredCommandsMax` just after startup, when a larger batch would take CPU time from elections.
     private static let startupPauseTriggeredCommandsMax = 8192
-    /// A fast-growing table gets its batches written early (`isSmallTableGrowingFast`) only while it has at most this many keys.
+    /// The most keys that a table may have to count as small in `isSmallTableGrowingFast`, which makes it write batches early.
     private static let smallTableKeysMax: UInt64 = 32_768
     /// A table counts as large, and gets smaller batches, if it has more keys than this many full batches would hold.
     private static let largeTableThresholdInBatches = 6
@@ -63,8 +63,8 @@ struct BatchSchedule {
     /// page each in the index of keys and in the index of expiry times.
     private static let diskBytesPerRowChangeMax = UInt64(5 * DatabaseKind.pageBytes)
     private static let changesPerBatchFloor = 32
-    /// Under load, each node shortens one batch by a different amount, so that replicas don't all write at the same time (`MaintenanceStagger`). That
-    /// batch costs about as many page writes as a full one, so it comes only after the load has lasted for this many batches.
+    /// The number of batches under sustained load after which a node shortens one batch, so that replicas stop writing at the same moments
+    /// (`MaintenanceStagger`). It is not done sooner because the short batch costs about as many page writes as a full one.
     private static let batchesBeforeStaggering = 4
 
     init(node: NodeID, _ limits: StorageLimits, _ budget: WriteMemoryBudget) {
@@ -79,7 +79,6 @@ struct BatchSchedule {
         hasUnbatchedCommands = hasUnbatchedEntries
     }
 
-    /// Whether there are applied changes that are in no batch yet.
     var hasUnbatchedEntries: Bool { unbatchedEntryCount > 0 }
 
     mutating func recordEntry(commandCount: Int, byteCount: Int) {
@@ -105,7 +104,7 @@ struct BatchSchedule {
         spareDiskSpaceInChanges = Int((free - min(free, limits.diskReserve.lowSpaceThresholdBytes)) / 2 / Self.diskBytesPerRowChangeMax)
     }
 
-    /// Returns how many changes a batch may have if all replicas of the node write one at the same time.
+    /// Returns the most changes per batch that fit on the disk even if all replicas of the node write a batch at the same time.
     static func guaranteedDiskQuota(freeBytes free: UInt64, _ limits: StorageLimits, _ nodeMemoryBudget: WriteMemoryBudget) -> Int {
         let usable = max(free / 2, limits.diskReserve.batchBudgetBytesOnFullDisk) / UInt64(nodeMemoryBudget.replicaCount)
         return max(Int(usable / Self.diskBytesPerRowChangeMax), Self.changesPerBatchFloor)
@@ -127,8 +126,8 @@ struct BatchSchedule {
         return max(unbatchedEntryBytes, valueBytes) >= staggeredSizeLimit(limits.bytesPerBatchMax)
     }
 
-    /// Whether there is memory for another step of a long command while the previous batch is being written. Such steps may fill only half
-    /// of the next batch, so that other commands can still be applied.
+    /// Whether there is memory for the next step of a multi-step command while the previous batch is being written. Such steps may fill
+    /// only half of the next batch, so that other commands can still be applied.
     func hasMemoryForLongCommandStep(valueBytes: Int) -> Bool {
         2 * valueBytes < min(staggeredSizeLimit(limits.bytesPerBatchMax), unwrittenBytesMax)
     }
@@ -142,9 +141,9 @@ struct BatchSchedule {
             ? staggerAmongReplicas.staggeredThreshold(Self.timerIntervalsPerBatchMax) : Self.timerIntervalsPerBatchMax
     }
 
-    /// Returns how many commands fill a batch. A large table gets smaller batches. Changed rows rarely share a page there, so a larger
-    /// batch would save few page writes, and would lengthen the replay at every startup. Also, the batch's pages of rows and indexes have
-    /// to fit into the writer's page cache, or SQLite would write some of them twice.
+    /// Returns the most commands in one batch. The limit is lower for a large table, where changed rows rarely share a page: a larger batch
+    /// would save few page writes, but lengthen the replay at startup. Also, the pages that a batch changes have to fit into the writer's
+    /// page cache, or SQLite would write some of them twice.
     private func commandsPerBatchMax(keyCount: UInt64) -> Int {
         let most = limits.entriesPerBatchMax
         return keyCount > UInt64(Self.largeTableThresholdInBatches * most) ? max(1, most / 5) : most
@@ -164,8 +163,8 @@ struct BatchSchedule {
             && timerIntervalsWaited >= min(pagedBytes / Self.pagedBytesPerIntervalOfDelay, Self.pagedStringDelayIntervalsMax)
     }
 
-    /// Whether the batch mostly adds keys, and grows a small table by at least a quarter. Such a batch is written early: new rows go to new
-    /// pages, so waiting would save only writes of index pages. At that rate of growth the index is written at most five times over in all,
+    /// Whether the batch mostly adds keys, and grows a small table by at least a quarter. Such a batch is written early, since new rows go
+    /// to new pages and waiting would save only writes of index pages. The cost is that the index is written up to five times in total,
     /// which is negligible only in a small table.
     private func isSmallTableGrowingFast(from before: UInt64, to now: UInt64) -> Bool {
         guard startupTimerIntervalsLeft == 0, now > before, now <= Self.smallTableKeysMax else { return false }
@@ -174,8 +173,8 @@ struct BatchSchedule {
 
     mutating func didTakeBatch() {
         let isTrickle = timerIntervalsWaited > 0 && unbatchedCommandCount <= Self.smallBatchCommandsMax
-        // Count the batches of a lasting load, so that one of them can be shortened (`MaintenanceStagger`). All replicas see the load begin at the
-        // same moment, and would otherwise always write their batches at the same time.
+        // Count consecutive batches under load, so that one of them can be shortened (`MaintenanceStagger`). The load begins at the same
+        // moment on all replicas, so they would otherwise always write their batches simultaneously.
         consecutiveBatchesUnderLoad =
             hadNoWriteInLastInterval || writePauseDetector.haveWritesPaused || isTrickle ? 0 : consecutiveBatchesUnderLoad + 1
         writePauseDetector.recordBatchWrite()

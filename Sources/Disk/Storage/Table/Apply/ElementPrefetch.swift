@@ -6,13 +6,14 @@ import DecreeSQLite
 import DecreeShardState
 
 /// Prefetches from the disk, in parallel, the elements that upcoming writes to large collections need. Otherwise the table would wait for
-/// each page in turn, under its lock. To find those elements, each write is *rehearsed*: dry-run with non-blocking reads.
+/// each page in turn, under its lock. It finds those elements by a dry run of each write, with non-blocking reads.
 ///
-/// A dry run doubles a write's cost. So while all pages are found in memory, only one write per batch of entries is rehearsed, as a sample.
+/// A dry run doubles a write's cost. So while all pages are found in memory, only one write per batch of entries is dry-run, as a sample.
 struct ElementPrefetch {
-    /// At most one write is dry-run per this many commands while no page is missing. Waiting for the disk for fewer is only a short pause.
+    /// While all pages are found in memory, at most one write per this many commands is dry-run. If fewer commands have to wait for the
+    /// disk, the pause is short.
     private static let commandsPerSample: Int = 8
-    /// After a page was missing from memory, all writes of this many further batches of entries are dry-run, and not just a sample.
+    /// After a dry run has missed a page, sampling is suspended for this many batches of entries, and all their writes are dry-run.
     private static let unsampledBatchesAfterMiss: Int = 64
     /// The work limit of a dry run, enough to look up a few elements. A longer write is applied in steps, which let other work run.
     private static let dryRunWorkMax: Int = 2000

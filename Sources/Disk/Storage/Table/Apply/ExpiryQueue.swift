@@ -29,8 +29,8 @@ struct ExpiringRow: Comparable, Sendable {
 struct ExpiryQueue: Sendable {
     /// The most rows that one refill of the queue reads from the file.
     static let fileRowsPerLoadMax = 4096
-    /// The most rows that one refill adds to the queue, including unwritten rows from memory. It is above `fileRowsPerLoadMax` to make
-    /// refills rarer, since each has to scan all unwritten rows.
+    /// The most rows that one refill adds to the queue, from the file and from unwritten changes together. It exceeds `fileRowsPerLoadMax`
+    /// so that refills are rarer, since each refill scans all unwritten rows.
     static let fileAndMemoryRowsPerLoadMax: Int = 3 * fileRowsPerLoadMax
     private static let queuedRowsMax = 4 * fileRowsPerLoadMax
 
@@ -39,8 +39,8 @@ struct ExpiryQueue: Sendable {
     private(set) var loadedUpTo = ExpiringRow.Position.first
     /// The latest expiry time among the rows that were popped for the leader to delete.
     var latestPoppedExpiryTime: UInt64 = 0
-    /// How much removal of expired keys is owed, in units of `KeyRemovalCost`. Each write that sets a TTL adds to it while expired keys wait,
-    /// so that removal keeps up with the writes. It is negative if more was popped for removal than was owed.
+    /// How much work is due for removing expired keys, in units of `KeyRemovalCost`. While expired keys await removal, each write that sets
+    /// a TTL adds to it, so that removal keeps pace with the writes. It is negative if removal is ahead of what was due.
     var expiryWorkDebt: Int = 0
 
     /// The queue of a table without rows, which has nothing to load.

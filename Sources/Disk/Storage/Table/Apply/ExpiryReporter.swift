@@ -5,16 +5,15 @@ import DecreeShardState
 /// Builds the `KeyExpiryReport` with which a table tells its replica which keys have expired, when the next will, and whether the clock by
 /// which keys expire has jumped. It remembers the last report, so that it reports only what has changed.
 struct ExpiryReporter {
-    /// The limit on `lockedExpiredKeys`. Beyond it they are not tracked one by one, and the search for expired keys starts over on all
-    /// rows.
+    /// The most keys in `lockedExpiredKeys`. With more, they are no longer tracked, and the search for expired keys restarts on all rows.
     private static let lockedExpiredKeysMax: Int = 4096
 
     /// When the next key expires, according to the last report. It uses the same clock as the expiry times in the rows.
     private var reportedNextExpiryTime: UInt64?
     private var hasReportedExpiryLag: Bool = false
     private var reportedClockOffset: ClockOffset = .zero
-    /// The state of key transfers when a search first skipped expired keys because this shard did not serve them. If the served ranges
-    /// change, the search has to start over to find those keys again.
+    /// The shard's key transfers at the time when a search first skipped expired keys that the shard did not serve. If the served ranges
+    /// change from these, the search has to restart to find the skipped keys.
     private var keyTransfersAtFirstSkippedKey: KeyTransfers?
     /// Expired keys that could not be removed, because a long command or a cross-shard transaction had locked them. They are kept here to
     /// be reported again, since the `ExpiryQueue` returns each key only once.

@@ -6,8 +6,8 @@ import DecreeShardState
 
 /// The queue of entries, reads and other requests that a table can't perform yet, in the order of arrival (docs/internals/reads.md).
 struct TableBacklog {
-    /// A pause before the first queued request, in which the table releases its thread and its lock, mostly to wait for the disk. Meanwhile
-    /// a new read can be answered ahead of the queue, if no queued entry changes its keys.
+    /// A pause of the queue, during which the table releases its thread and its lock, usually to wait for the disk. Meanwhile a new read
+    /// can be answered ahead of the queue, if no queued entry changes its keys.
     struct ThreadYield {
         /// The rows and elements that are still being read from the disk. If empty, the table has paused only to let other work run.
         var loadsAwaitingDisk: [DiskLoad] = []
@@ -55,8 +55,8 @@ struct TableBacklog {
         latestQueuedCommandTime = 0
     }
 
-    /// Whether `query` can be answered now, at slot `applied`, ahead of the queued entries. It can if those entries don't change its
-    /// answer, and if the slot that it has to see (`point`) is applied or among them.
+    /// Whether `query` can be answered now, ahead of the queued entries. Two things must hold: those entries don't change its answer, and
+    /// the slot that it has to see (`point`) is either applied or queued.
     func mayAnswerBeforeQueuedWork(_ query: Query, at point: InlineReadRequirements, applied: Slot) -> Bool {
         guard threadYield != nil, max(lastQueuedSlot, applied) >= point.requiredAppliedSlot,
             point.readTime.groupClockMilliseconds >= latestQueuedCommandTime

@@ -1,6 +1,6 @@
-/// Detects short pauses in the writes. The table writes a batch to its file at such a pause, so that a person's SQL query sees the
-/// preceding write. But a busy shard that is far from its peers pauses in each round trip. So only `pauseTriggeredBatchesMax` pauses
-/// trigger a batch, until a whole interval of the batch timer has passed without a write.
+/// Detects short pauses in a table's writes. The table writes a batch at such a pause, so that a user's SQL query sees the preceding write.
+/// But a busy shard with distant peers pauses in every round trip. So after `pauseTriggeredBatchesMax` such batches, pauses are ignored
+/// until a whole interval of the batch timer has passed without a write.
 struct WritePauseDetector {
     private static let pauseTriggeredBatchesMax = 4
 

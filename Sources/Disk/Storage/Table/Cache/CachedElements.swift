@@ -11,7 +11,6 @@ final class CachedElements {
     private var evictionCursor: Bytes = []
     private(set) var byteCount: Int = emptyCollectionOverheadBytes
     var isRecentlyUsed: Bool = false
-    /// This collection's position in `ElementCache.evictionRing`.
     var evictionRingIndex: Int
 
     /// The estimated overhead of the maps and the allocator: for an empty collection, and for each element or range.
@@ -31,8 +30,8 @@ final class CachedElements {
     /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
     func element(at subkey: Bytes) -> Bytes?? { range(containing: subkey) == nil ? nil : .some(elements[subkey] ?? nil) }
 
-    /// Returns the first `limit` elements of `wanted`, or nil for a cache miss. If only the beginning of the range is cached, that is a hit
-    /// if it has `limit` elements.
+    /// Returns the first `limit` elements of `wanted`, or nil for a cache miss. A range of which only the beginning is cached is still a
+    /// hit if that beginning contains `limit` elements.
     func elements(in wanted: ElementRange, limit: Int) -> [Element]? {
         guard let known = wanted.isReversed ? range(reachingUpTo: wanted.upper) : range(containing: wanted.lower) else { return nil }
         let isWhole = wanted.isReversed ? !wanted.lower.precedes(known.lower) : !known.upper.precedes(wanted.upper)
@@ -87,7 +86,7 @@ final class CachedElements {
         return subkey.precedes(next.lower) ? nil : next
     }
 
-    /// Returns the cached range that contains the subkeys directly below `bound`, where a reversed read begins.
+    /// Returns the cached range in which a backward read from the exclusive upper bound `bound` begins, or nil if there is none.
     private func range(reachingUpTo bound: Bytes) -> ElementRange? {
         firstRange(endingAtOrAfter: bound).flatMap { $0.lower.precedes(bound) ? $0 : nil }
     }

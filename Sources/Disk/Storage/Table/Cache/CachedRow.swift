@@ -15,9 +15,10 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         fileprivate(set) var kind: Collection.Kind?
         /// False if the key is known not to exist.
         fileprivate(set) var keyExists: Bool = false
-        /// The reference bit of the clock algorithm.
+        /// Whether the row was used since the eviction sweep last passed it (the reference bit of the CLOCK algorithm).
         var isRecentlyUsed: Bool = false
-        /// Whether the cache has declined to keep this row (`RecentMisses`). It then stays only briefly, for the command that has read it.
+        /// Whether the cache has declined to keep this row (`RecentMisses`). It then stays only briefly, for the command that has
+        /// read it.
         var wasRefusedAdmission: Bool = false
         fileprivate let keyLength: UInt32
         fileprivate let embeddedValueLength: UInt32

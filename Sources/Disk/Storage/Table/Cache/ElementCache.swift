@@ -13,21 +13,20 @@ final class ElementCache {
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
     private var recentMisses = RecentMisses()
-    /// The collection of the last cache miss, and how many more misses it has had in a row. One command may read several ranges of a
-    /// collection, and `recentMisses` has to see them as one miss.
+    /// The collection of the last cache miss, and the number of its further misses in a row. One command may read several ranges of a
+    /// collection, and these must count as a single miss for the admission policy (`recentMisses`).
     private var consecutiveMisses: (collection: UInt64, count: Int) = (0, 0)
 
-    /// The result of a range read is not cached if it has more elements than this. Such a read belongs to a long scan, which reads more
-    /// elements each time.
+    /// The most elements that the result of a range read may have to be cached. A larger result belongs to a long scan, whose reads keep
+    /// growing.
     private static let cacheableResultElementsMax: Int = 512
-    /// How many following elements are cached in advance after a read of a short range.
     static let readAheadElementCount: Int = 64
     /// Read-ahead happens only if the last element that was found is at most this large.
     private static let readAheadElementBytesMax: Int = 128
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// The size limit for caching the result of one read, or one written value. It keeps a single one from evicting much of the cache.
+    /// The largest read result or written value that is cached. The limit keeps one large item from evicting much of the cache.
     private var cacheableResultBytesMax: Int { min(bytesMax / 4, 1 << 20) }
 
     /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
@@ -44,8 +43,8 @@ final class ElementCache {
         return found
     }
 
-    /// Caches the result of a range read, unless it is too large or the admission policy (`RecentMisses`) refuses the collection. `found`
-    /// holds the first elements of `range`, at most `limit`. The range must not be empty.
+    /// Caches the result of a range read, unless it is too large or the admission policy (`RecentMisses`) refuses the collection.
+    /// `found` holds the first elements of `range`, at most `limit`. The range must not be empty.
     func addReadResult(_ found: [Element], in range: ElementRange, of collection: UInt64, limit: Int) {
         guard found.count <= Self.cacheableResultElementsMax, find(collection) != nil || admitAfterMiss(collection) else { return }
         let pageBytes = found.reduce(CachedElements.byteCount(range.lower, range.upper)) {
@@ -58,8 +57,8 @@ final class ElementCache {
     }
 
     /// Returns the range to read ahead after `range`, whose elements are `found`, or nil if that is not worthwhile. Without read-ahead,
-    /// short reads at random positions would need many misses to cover a collection. A nearly full cache does not read ahead, since it
-    /// would have to evict for that.
+    /// short reads at random positions would miss many times before a collection is cached. A nearly full cache does not read ahead, since
+    /// that would evict other elements.
     func readAheadRange(of range: ElementRange, _ found: [Element]) -> ElementRange? {
         guard byteCount < bytesMax / 4 * 3, let last = found.last, last.subkey.count + last.value.count <= Self.readAheadElementBytesMax,
             let tag = last.subkey.first, tag < .max
@@ -140,7 +139,7 @@ final class ElementCache {
         byteCount -= cached.byteCount
     }
 
-    /// Performs one step of CLOCK eviction. The hand stays at an unused collection until all of its elements are evicted.
+    /// Performs one step of CLOCK eviction. The clock's hand stays at a collection that was not used recently until that is fully evicted.
     private func advanceEvictionHand() {
         evictionHand %= evictionRing.count
         let cached = evictionRing[evictionHand]

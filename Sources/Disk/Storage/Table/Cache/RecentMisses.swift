@@ -1,5 +1,5 @@
-/// The admission policy of a nearly full cache: it admits only what has missed twice within a short time. So a scan, which reads everything
-/// once, evicts nothing. The idea is that of the ghost queue in S3-FIFO (Yang and others, SOSP 2023).
+/// The admission policy of a nearly full cache: an item is admitted only if it misses twice within a short time. So a scan, which reads
+/// everything once, evicts nothing. This is the ghost queue of S3-FIFO (Yang and others, SOSP 2023).
 struct RecentMisses {
     private var hashes: [UInt32] = []
 

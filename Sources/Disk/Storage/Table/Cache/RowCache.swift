@@ -6,8 +6,8 @@ import DequeModule
 ///
 /// It evicts by the clock algorithm: a hand sweeps the keys, and drops those that were not used since its last pass.
 final class RowCache {
-    /// How many buckets the hand of CLOCK eviction advances at a time. An odd step reaches every bucket. With a step of 1, the buckets
-    /// ahead of the hand would fill up, and their probe sequences would get long.
+    /// The stride, in buckets, of the CLOCK eviction sweep. Any odd stride visits every bucket. With a stride of 1, the buckets ahead of
+    /// the sweep would fill up, and their probe sequences would get long.
     private static let evictionHandStep: Int = 0x9E37_79B1
     /// How much of a cached row is prefetched: enough for its header, a short key, and the start of its value.
     private static let prefetchedBytesPerRow = 192
@@ -18,7 +18,7 @@ final class RowCache {
     private var bytesMax: Int
     var rowIDHints = RowIDHints()
     private var recentMisses = RecentMisses()
-    /// The rows that the admission policy (`RecentMisses`) has refused, and that are evicted again soon. The oldest comes first.
+    /// The rows that are cached only briefly because the admission policy (`RecentMisses`) has refused them, oldest first.
     private var unadmittedRows: Deque<(hash: UInt32, byteCount: Int)> = []
     private var unadmittedRowBytes = 0
 
@@ -60,8 +60,8 @@ final class RowCache {
         while byteCount > bytesMax { advanceEvictionHand() }
     }
 
-    /// Caches a row that was read from the file after a miss. If the admission policy (`RecentMisses`) refuses the row, it is still cached
-    /// briefly, since the same command may ask for it again.
+    /// Caches a row that was read from the file after a miss. If the admission policy (`RecentMisses`) refuses the row, it is still
+    /// cached briefly, since the same command may ask for it again.
     func addAfterMiss(_ row: InMemoryRow?, at key: HashedKey) {
         guard bytesMax > 0 else { return }
         let isAdmitted = recentMisses.admitAfterMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)

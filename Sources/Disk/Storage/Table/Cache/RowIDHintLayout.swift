@@ -5,7 +5,7 @@ package struct RowIDHintLayout: Hashable {
         let keyCount: UInt64
         let largestID: UInt64
         let bytesMax: Int
-        /// A higher memory limit that applies if every key gets a hint. Only then can the kernel cache rows instead of the key index.
+        /// A higher memory limit, used only if it lets every key have a hint. Only then can the kernel cache rows instead of the key index.
         let bytesMaxForAllKeys: Int
 
         package init(keyCount: UInt64, largestID: UInt64, bytesMax: Int, bytesMaxForAllKeys: Int) {
@@ -52,7 +52,7 @@ package struct RowIDHintLayout: Hashable {
         func layout(slots: Int, of slotBytes: Int, isForAll: Bool) -> RowIDHintLayout {
             RowIDHintLayout(slotCount: min(slots, Int(UInt32.max)), slotBytes: slotBytes, idBits: idBits, holdsAllKeys: isForAll)
         }
-        // Each layout stays a little below its limit, so that a slowly falling limit does not replace it again and again.
+        // Use slightly less than the memory limits, so that a slowly falling limit does not force a new layout again and again.
         let (bytes, bytesForAll) = (demand.bytesMax / 32 * 31, demand.bytesMaxForAllKeys / 32 * 31)
         if (2 * keyCount + 1024) * wide <= bytes { return layout(slots: 2 * keyCount + 1024, of: wide, isForAll: true) }
         let slots = min(max(keyCount + keyCount / 4, bytes / narrow), bytesForAll / narrow)

@@ -1,13 +1,13 @@
-/// Remembers row ids by the hashes of their keys. With its id, reading a row takes one page of the file, and skips the index of keys. A hint
-/// takes 4 to 6 bytes, whereas that index takes 25 or more for a key. A hint may be lost, stale or another key's: that is harmless, since the
-/// reader compares the key.
+/// A cache from a key's hash to its probable row id, called a hint. With the id, reading a row takes one page and skips the key index. A
+/// hint takes 4 to 6 bytes, whereas the index takes 25 or more per key. A missing, stale or wrong hint is harmless, since the reader
+/// compares the row's key.
 ///
-/// Hints come from rows that leave the cache, and from a `RowIDHintScan`. A hint has only a few bits of its hash, so another `RowIDHintLayout` begins
-/// empty.
+/// Hints come from rows that leave the row cache, and from a `RowIDHintScan`. A hint stores only a few bits of the hash, so all hints are
+/// lost when the `RowIDHintLayout` changes.
 package struct RowIDHints {
     /// The length of a linear probe: a hint is stored in one of this many slots, starting at the one that its hash selects.
     private static let slotsPerProbe: Int = 32
-    /// The estimated keys per page of the key index. A scan is due once look-ups have read as many index pages as the scan would.
+    /// The estimated number of keys per page of the key index. A scan is due once look-ups have read as many index pages as it would read.
     private static let keysPerIndexPage: UInt64 = 128
     private static let lookUpsBeforeScanMin: UInt64 = 1024
     private static let prefetchDistance: Int = 8
@@ -55,7 +55,7 @@ package struct RowIDHints {
 
     package mutating func countLookUpWithoutHint() { lookUpsWithoutHint? += 1 }
 
-    /// Returns whether the caller has to start a `RowIDHintScan` now. That is true at most once per layout, if it can hold all keys.
+    /// Returns whether the caller has to start a `RowIDHintScan` now. Each layout gets at most one scan, and only if all keys fit into it.
     package mutating func claimScan(keyCount: UInt64) -> Bool {
         guard layout.holdsAllKeys, let lookUps = lookUpsWithoutHint,
             lookUps >= max(keyCount / Self.keysPerIndexPage, Self.lookUpsBeforeScanMin)

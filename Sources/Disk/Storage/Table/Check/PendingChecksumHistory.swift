@@ -4,8 +4,8 @@ import DecreePaxos
 import DecreeRows
 import DequeModule
 
-/// Keeps the recent versions of long strings whose checksums were put off (`PendingChecksumRows`). The table's hash is the sum of all rows'
-/// checksums. So if a peer asks for the hash at an earlier slot, the checksums of the versions at that slot are computed then.
+/// Keeps recent versions of long strings whose checksums were postponed (`PendingChecksumRows`). They are needed if a peer asks for the
+/// table's hash at an earlier slot, since that hash is the sum of all rows' checksums at that slot.
 struct PendingChecksumHistory: Sendable {
     private enum VersionContent: Sendable {
         case wholeString(PagedString)
@@ -34,8 +34,8 @@ struct PendingChecksumHistory: Sendable {
     /// cache.
     private let bytesMax: Int
     private var currentVersionByRowID: [UInt64: (row: PendingChecksumRows.Row, since: Slot)] = [:]
-    /// The replaced versions, in the order in which they were replaced. Each row's newest one is stored whole, and its older ones as
-    /// differences.
+    /// The rows' past versions, in the order in which they were replaced. A row's newest past version is stored whole, and its older
+    /// versions as diffs.
     private var pastVersions: Deque<RowVersion> = []
     /// For each row id, the index of its newest version in `pastVersions`. `discardedVersionCount` is added to each index, so that it stays
     /// valid when versions are removed from the front.
@@ -73,7 +73,7 @@ struct PendingChecksumHistory: Sendable {
 
     mutating func discardPastVersions() { while !pastVersions.isEmpty { discardOldestVersion() } }
 
-    /// Computes and adds up the checksums that were still put off at `slot`. Returns nil if a version that it needs was discarded.
+    /// Returns the sum of the checksums that were still postponed at `slot`, or nil if a string version needed for that was discarded.
     func totalOfPendingChecksums(at slot: Slot) -> UInt64? {
         guard !slotsWithDiscardedVersions.contains(where: { $0.contains(slot) }) else { return nil }
         var sum = currentVersionByRowID.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }

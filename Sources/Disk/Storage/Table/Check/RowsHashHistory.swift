@@ -38,15 +38,14 @@ struct RowsHashHistory: Sendable {
         lastSlot = slot
     }
 
-    /// Replaces the hash of the last slot, and records which rows it omits because their checksums are not computed yet. It can be called
-    /// again for the same slot, once some of those checksums have been added to `hash`.
+    /// Replaces the hash at the last slot. `changes` updates the set of rows that the hash omits because their checksums are postponed.
+    /// Call it again for the same slot when some of those checksums have been added to `hash`.
     mutating func amendLastHash(_ hash: UInt64, _ changes: [PendingChecksumRows.Change]) {
         hashAtEachSlot[hashAtEachSlot.count - 1] = hash
         pendingChecksumHistory.record(changes, at: lastSlot)
     }
 
-    /// Frees the old versions of long strings that are needed only for slots older than this history. With `isIdle` it frees all old
-    /// versions.
+    /// Frees the versions of long strings that predate the oldest slot in this history. With `isIdle`, frees all past versions.
     mutating func freeOldStringVersions(isIdle: Bool) {
         if isIdle { pendingChecksumHistory.discardPastVersions() }
         pendingChecksumHistory.discardVersions(before: Slot(lastSlot.rawValue + 1 - UInt64(hashAtEachSlot.count)))

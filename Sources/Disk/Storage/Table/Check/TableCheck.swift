@@ -39,8 +39,8 @@ enum TableCheck {
         return problems + (try AuxiliaryStateTables.damageMessages(in: connection)) + (try damagedSchemaDefinitions(connection))
     }
 
-    /// Reports definitions of tables and views that differ from Decree's own. It reports only those whose length is unchanged: damage keeps
-    /// the length, and a person's edit rarely does.
+    /// Returns a message for each damaged definition of an SQL table or view. A definition counts as damaged if it differs from Decree's
+    /// own but has the same length: damage preserves the length, and a manual edit rarely does.
     private static func damagedSchemaDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
         guard try connection.integer("PRAGMA user_version") == Int64(DatabaseKind.table.migrations.count) else { return [] }
         let own = try DatabaseTemplate.schemaSQLByName(.table)
@@ -48,8 +48,8 @@ enum TableCheck {
             .map { "the definition of \($0.key) has changed" }.sorted()
     }
 
-    /// Reads the rows of all keys, and recomputes the counts and the hash of the table's state from them. Returns `stated` with those
-    /// values, and the ids of rows that fail their checksums.
+    /// Recomputes the counts and the hash in the table's state row by reading all keys' rows. Returns the state row `stated` with the
+    /// recomputed values, and the ids of the rows that fail their checksums.
     static func recountRows(_ connection: borrowing Connection, _ stated: TableState) throws(StorageError) -> (
         state: TableState, damagedIDs: [UInt64]
     ) {

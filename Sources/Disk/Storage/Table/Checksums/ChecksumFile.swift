@@ -4,10 +4,10 @@ import DecreeSQLite
 /// is appended for each later commit and checkpoint. So a batch costs only 8 bytes for each page that it writes, however large the table
 /// is.
 struct ChecksumFile: PageChecksumStore {
-    /// The file is rewritten as a single record of all page checksums once it exceeds twice the size of that record by this many bytes.
+    /// The file is compacted into one record of all page checksums once its size exceeds twice that record's size plus this many bytes.
     private static let rewriteThresholdSlackBytes = 64 << 10
-    /// The record of a checkpoint is synced only if the checkpoint has copied more pages than this. If a crash loses the record, the next
-    /// startup merely reads those pages again. For a few pages that is cheaper than the sync.
+    /// A checkpoint's record is synced only if the checkpoint copied more pages than this. If a crash loses an unsynced record, the next
+    /// startup just reads those pages again, which for a few pages is cheaper than a sync.
     private static let syncThresholdInWALFrames = 256
 
     var tablePath: String

@@ -50,8 +50,8 @@ struct ChecksumHistory {
         commitsSinceCheckpoint.reduce(into: checkpointChecksums) { $0.apply($1.writtenPages, pageCount: $1.databasePageCount) }
     }
 
-    /// Returns the state after the latest commit that agrees with `found`, the table's actual checksums by page number. The last checkpoint
-    /// counts too. Returns nil if no state agrees.
+    /// Returns the newest recorded state (after a commit, or at the last checkpoint) that agrees with `found`, the table's actual checksums
+    /// by page number. Returns nil if no state agrees.
     func newestState(matching found: [UInt32: UInt32]) -> RecoveredState? {
         var differing = Set(found.filter { !matchesCheckpoint(checksum: $0.value, page: Int($0.key)) }.keys)
         var commitCount = differing.allSatisfy { $0 > checkpointChecksums.count } ? 0 : nil
@@ -68,7 +68,7 @@ struct ChecksumHistory {
             walFramesSinceCheckpoint: happened.reduce(0) { $0 + $1.writtenPages.count })
     }
 
-    /// Whether the main file, without its `-wal`, may hold this version of a page: that of the last checkpoint, or of a later commit.
+    /// Whether a page with this checksum may be in the main database file: it matches the last checkpoint, or any commit after it.
     func mayBeInMainFile(checksum: UInt32, page: Int) -> Bool {
         page > checkpointChecksums.count || matchesCheckpoint(checksum: checksum, page: page)
             || commitsSinceCheckpoint.contains { $0.writtenPages.contains(PageVersion(page: UInt32(page), checksum: checksum)) }

@@ -8,7 +8,7 @@ struct PageChecksumLoader {
     enum Origin: Sendable {
         /// The `-sums` file has them.
         case stored(ChecksumHistory.RecoveredState)
-        /// The checksums have to be recomputed, now that all rows were found intact. `doubt` is the reason to log, if there is one.
+        /// All rows were found intact, and the page checksums must be recomputed. `doubt` is the reason to log, if there is one.
         case recomputed(doubt: String?)
     }
 
@@ -35,7 +35,7 @@ struct PageChecksumLoader {
         fileSystem.prepareWALIndex(of: tablePath)
         switch origin {
         case .stored(let state):
-            // If an earlier process ended at a failed sync, the contents may be only in the kernel's cache, and not on the disk.
+            // Rewrite the checksum file. If an earlier process exited after a failed sync, its contents may be only in the kernel's cache.
             _ = try fileSystem.rewriteInPlaceIfExists(tablePath + TableFiles.pageChecksumsFileSuffix)
             let store = ChecksumFile(
                 ofTable: tablePath, appendPosition: state.lastRecordEnd, walFramesSinceCheckpoint: state.walFramesSinceCheckpoint,
@@ -63,7 +63,7 @@ struct PageChecksumLoader {
     }
 
     private func recompute(_ log: WriteAheadLog, _ noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
-        // Make SQLite rebuild the WAL index. An open `sqlite3` shell may have kept one that lacks the last commit that was checked.
+        // Make SQLite rebuild the WAL index. An open `sqlite3` shell may have kept an old index alive that lacks the last verified commit.
         try ReplicaDirectory.invalidateWALIndex(of: tablePath, fileSystem)
         let connection = try Database.connect(
             tablePath, .readWrite, busyTimeout: Int32(Database.openBusyTimeoutMilliseconds), vfs: environment.vfs)

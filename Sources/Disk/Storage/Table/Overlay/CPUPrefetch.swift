@@ -15,8 +15,8 @@ enum CPUPrefetch {
         array.withUnsafeBufferPointer { bytes(at: $0.baseAddress.map { $0 + index }, count: MemoryLayout<Element>.stride) }
     }
 
-    /// Prefetches an array's header and its first bytes. It casts the array to a pointer, since asking for the address would read that
-    /// header and wait for it.
+    /// Prefetches an array's header and its first bytes. The array is bit-cast to a pointer, because the usual way to get its address reads
+    /// the header, and so would stall on the very cache miss that this avoids.
     @inline(__always) static func arrayStorage(of array: [UInt8]) {
         bytes(at: unsafeBitCast(array, to: UnsafeRawPointer.self), count: cacheLineBytes)
     }

@@ -25,8 +25,8 @@ extension OverlaidRows {
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
         try put(key, .collection(collection), expiry, slot)
         for section in memory.subkeyBounds.takeSectionsToRefresh() {
-            // Don't look up the first and last subkey where they would not help. A list's row already stores them, and no command pops a
-            // hash's fields from one end.
+            // Skip refreshing the cached subkey bounds where they would not help: a list's row already stores its bounds, and no command
+            // pops a hash's fields from one end.
             let isNeedless = collection.kind == .list || collection.kind == .hash && section.firstSubkeyByte == MemberSubkey.tag
             if !isNeedless || section.collectionID != collection.id { try refreshSubkeyBounds(of: section) }
         }
@@ -60,16 +60,16 @@ extension OverlaidRows {
 
     func announceRead(elementCount: UInt64) throws(TooMuchWork) { try costMeter.requireReadBudget(Int(clamping: elementCount)) }
 
-    /// Passes the range's elements to `body` straight from the file, or returns false. Only a `TableView` with no unwritten changes to the
-    /// collection does this. Other reads must use the cache and keep to their time slice.
+    /// Passes the range's elements to `body` directly from the file, and returns whether that was possible. It is only for a `TableView`
+    /// with no unwritten changes to the collection. Other reads must use the cache and stay within their time slice.
     func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool {
         guard isView, !range.isEmpty, !isEntirelyInMemory(collection), elementChangesInMemory(of: collection).isEmpty else { return false }
         try fileReader.statementsForLookUp().forEachElement(in: range, of: collection, limit: .max, body)
         return true
     }
 
-    /// Returns the first element in a range of a collection's internal index, such as a sorted set's index of ranks. Unlike the other reads
-    /// that a write makes, this one fills the cache, since the next write searches the same index.
+    /// Returns the first element in a range of a collection's internal index, such as a sorted set's index of ranks. The result is cached
+    /// even during a write, which is otherwise not done, since the next write searches the same index.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
         guard !isRunningQueryOrJob, !range.isEmpty else { return try elements(in: range, of: collection, limit: 1).first }
         let found: [Element] =
@@ -128,7 +128,7 @@ extension OverlaidRows {
     }
 
     /// Returns the elements for a read on the event loop. Returns nil if they are not cached and the collection has many unwritten changes,
-    /// since skipping many removed elements could take too long there.
+    /// since skipping many removed elements could block the loop for too long.
     func elementsForInlineRead(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]? {
         guard limit > 0, !range.isEmpty else { return [] }
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }

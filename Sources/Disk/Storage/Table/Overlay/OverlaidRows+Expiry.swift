@@ -12,8 +12,7 @@ extension OverlaidRows {
 
     /// Whether the expiry queue proves that no row has expired at `time`. It returns false when in doubt.
     func isNothingExpired(at time: UInt64) -> Bool {
-        // A popped row stays in the table until the entry that deletes it is applied. Until then the queue can't prove that nothing has
-        // expired.
+        // Give up if a row was popped from the queue but its deletion is not applied yet, since that expired row is still in the table.
         guard let queue = memory.expiryQueue, queue.latestPoppedExpiryTime <= memory.logTimeMilliseconds else { return false }
         return queue.first.map { $0.position.expiresAt > time } ?? !queue.needsMoreRowsLoaded
     }
@@ -25,8 +24,8 @@ extension OverlaidRows {
 
     mutating func discardExpiryQueue() { memory.expiryQueue = nil }
 
-    /// Pops keys that have expired at `time` from the expiry queue, for the leader to remove. It stops once their removal costs the queue's
-    /// `expiryWorkDebt` plus `extraWork`. For each hash it also returns how many of its fields have expired.
+    /// Pops keys that have expired at `time` from the expiry queue, for the leader to remove, and counts the expired fields of each hash.
+    /// It stops once the cost of removing them reaches the queue's `expiryWorkDebt` plus `extraWork`.
     mutating func takeExpiredKeys(at time: UInt64, extraWork: Int) throws -> (keys: [Key], fieldCounts: [Key: Int]) {
         var queue = memory.expiryQueue ?? ExpiryQueue()
         memory.expiryQueue = nil
@@ -54,8 +53,8 @@ extension OverlaidRows {
             }
             _ = queue.popFirst()
         }
-        // A hash's expired fields are taken in large groups, which can cost more than was owed. While expired keys remain, keep that excess
-        // as a credit: a negative amount owed.
+        // A hash's expired fields are removed in large groups, which can exceed the work that was due. While expired keys remain, carry
+        // that excess over as a negative debt.
         queue.expiryWorkDebt = workLeft > 0 ? 0 : min(queue.expiryWorkDebt, extraWork == 0 ? workLeft : 0)
         memory.expiryQueue = queue
         return (keys, fieldCounts)

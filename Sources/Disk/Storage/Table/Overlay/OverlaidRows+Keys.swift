@@ -4,7 +4,7 @@ import DecreeRows
 extension OverlaidRows {
     /// The most keys that one query of the file reads, unless the caller wants more.
     private static let filePageKeysMax: Int = 1024
-    /// How many keys in memory are compared with a prefix for one unit of work.
+    /// The number of prefix comparisons on keys in memory that count as one unit of a read's CPU cost.
     private static let comparisonsPerWorkUnit: Int = 64
 
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { try mergedKeys(after: id, limit: limit, onlyIn: nil) }
@@ -14,8 +14,8 @@ extension OverlaidRows {
         return try mergedKeys(after: id, limit: limit, onlyIn: database)
     }
 
-    /// Returns the keys with this prefix, or nil if they exceed `limit` or the size limit of `KeysWithPrefix`. That does not depend on
-    /// which rows are in the file yet, so all replicas agree on it.
+    /// Returns the keys with this prefix, or nil if they exceed `limit` or the size limit of `KeysWithPrefix`. The result does not depend
+    /// on which rows have been written to the file, so it is the same on all replicas.
     func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]? {
         var found = KeysWithPrefix(limit: limit)
         for layer in changeLayers {
@@ -47,8 +47,8 @@ extension OverlaidRows {
             let page =
                 memory.hasAllRowsInMemory
                 ? [] : try fileReader.statementsForLookUp().keys(after: position, limit: pageLimit, onlyIn: database)
-            // If the query has hit its limit, merge only up to its last id. The file may have more keys, which come before the higher ids
-            // in memory.
+            // If the query hit its limit, merge only up to the last id that it returned. The file may have more keys, and those must come
+            // before any higher ids in memory.
             let end = page.count < pageLimit ? UInt64.max : page[page.count - 1].id
             // Double the limit of the next query. Many of the file's rows may be deleted in memory, and with a small limit it would take
             // many queries to skip them.

@@ -3,8 +3,8 @@ import DecreeRows
 import DecreeSQLite
 
 extension OverlaidRows {
-    /// Checks rows that a transfer of keys between shards has expected and not found. Throws `damaged` if the table contradicts itself
-    /// about them. The transfer can't tell that by itself, since keys may expire between its reads. No entry is applied during this check.
+    /// Throws `damaged` if rows that a key transfer between shards did not find are missing because of damage. The transfer can't tell that
+    /// itself, since keys may expire between its reads. This check can, since no entry is applied while it runs.
     func throwIfCausedByDamage(_ missing: MissingRows) throws {
         switch missing {
         case .scannedKeysNotFound(let names, let id, let count):

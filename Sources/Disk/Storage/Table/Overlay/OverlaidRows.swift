@@ -54,12 +54,12 @@ struct OverlaidRows: Rows {
     let fileReader: FileReader
     let rowCache: RowCache
     let elementCache: ElementCache
-    /// The base size from which `resizeCaches` derives each cache's limit: a quarter of the table's share of cache memory.
+    /// A quarter of the table's share of cache memory. `resizeCaches` derives each cache's limit from it.
     private var bytesPerCache: Int
     /// Whether these are the rows of a `TableView`, which has no caches.
     let isView: Bool
-    /// Set while a query or a `TableJob` runs, as opposed to a write. Only then is `elementCache` filled, since a write mostly reads the
-    /// elements that it replaces.
+    /// Whether a query or a `TableJob` is running, as opposed to a write. Only then do reads fill `elementCache`, since a write mostly
+    /// reads elements that it is about to replace.
     var isRunningQueryOrJob: Bool = false
     var pagesPerInlineReadMax: Int = 0
     /// Whether the last inline read gave up because a page was still being read from the disk.
@@ -83,9 +83,9 @@ struct OverlaidRows: Rows {
         if !isView { resizeRowIDHints() }
     }
 
-    /// Divides three times `byteCount` among the row id hints and the caches of pages, rows and elements. Hints replace most reads of the
-    /// key index, so their memory comes out of the page cache first. Rows and elements each get half of the rest. What one of the two
-    /// leaves unused goes to the other, except for a margin that lets it grow again.
+    /// Divides a budget of three times `byteCount` among four caches: row id hints, pages, rows and elements. The hints' memory is taken
+    /// from the page cache first, since they replace most reads of the key index. Rows and elements each get half of the rest. If either
+    /// uses less, the other gets the surplus, except for a margin for growth.
     mutating func resizeCaches(byteCount: Int) throws(StorageError) {
         bytesPerCache = byteCount
         resizeRowIDHints()
@@ -139,11 +139,11 @@ struct OverlaidRows: Rows {
     }
 
     /// Returns the keys that `mutation` has just changed, with their keyspace events, and resets the tracking. `notified` is a key for
-    /// which an earlier step of the same long command has already sent events. It gets only a `del` event again.
+    /// which an earlier step of the same command has already sent events. The only further event for that key is `del`.
     mutating func takeTrackedChanges(of mutation: Mutation, notified: Key? = nil) -> KeyChanges? {
         guard let tracked = trackedKeyChanges, !tracked.isEmpty || trackedChangesIncludeRemoveAll else {
-            // No key has changed. So any tracked elements belong to a collection that a long command is still building, and that clients
-            // can't see yet.
+            // No key has changed, so drop any tracked elements. They belong to a collection that a multi-step command is still building,
+            // and that clients can't see yet.
             trackedElementChanges = []
             return nil
         }
@@ -241,8 +241,8 @@ struct OverlaidRows: Rows {
         return found
     }
 
-    /// Returns the header of the key's row, even if the key has expired or is being removed by `FLUSHDB`. For a query it also reads and
-    /// caches a short value. For a write it does not, since the write replaces the value.
+    /// Returns the header of the key's row, even if the key has expired or is being removed by `FLUSHDB`. During a query, a short value is
+    /// read and cached as well. During a write it is not, since the write replaces it.
     func header(of key: HashedKey) throws -> RowHeader? {
         if let cached = rowCache[key] { return cached.rowHeader }
         if case .known(let row) = lookUpInChanges(key) { return row?.header }
@@ -283,7 +283,7 @@ struct OverlaidRows: Rows {
         return true
     }
 
-    /// Whether the key's row is in memory, and is a collection that probably spans several pages. Loading the row loads only the first.
+    /// Whether the key's row is in memory, and is a collection that probably spans several pages, of which only the first gets loaded.
     func hasLargeCollectionInMemory(of key: Key) -> Bool {
         guard case .known(let row?) = lookUpInMemory(HashedKey(key)), row.kind != nil, let collection = try? collection(in: row.header)
         else { return false }
@@ -333,11 +333,11 @@ struct OverlaidRows: Rows {
         memory.rowsHiddenByFlush.contains(row.id, of: key) || hasExpiryPassed(row.keyExpiresAt, at: time)
     }
 
-    /// Answers a query from the state after all applied entries. The answer is `expiryPending` if it depends on a key that has expired by
-    /// `time`, but not yet by the time of the last applied entry.
+    /// Answers a query from the state after all applied entries. The answer is `expiryPending` if it depends on a key that expires between
+    /// the last applied entry and `time`.
     func answer(_ query: Query, at time: ReadTime, _ machine: borrowing StateMachine) throws -> Outcome {
         if case .script(let read) = query {
-            // A script detects by itself whether it depends on an expiry. Other queries are run twice below to find that out.
+            // A script itself detects whether its result depends on an expiring key. Other queries are run at both times below to find out.
             let (outcome, stepCount) = try read.run(self, machine, time.groupClockMilliseconds)
             costMeter.addCost(scriptSteps: stepCount)
             return outcome
@@ -356,7 +356,7 @@ struct OverlaidRows: Rows {
         let key = HashedKey(key)
         guard var row = try stringRow(of: key) else { return nil }
         if case .flat(let bytes) = row.value { return bytes }
-        // Cache the long string as one array, so that all readers of the whole value share one copy until the next change.
+        // Flatten the paged string and cache it, so that all readers of the whole value share one array until the next change.
         row.value = .flat(row.value.bytes)
         rowCache.put(row, at: key)
         return row.value.bytes
@@ -459,8 +459,8 @@ struct OverlaidRows: Rows {
         }
     }
 
-    /// Returns the row's checksum, or 0 if computing it is put off (`PendingChecksumRows`). It is put off for a long string that has
-    /// already changed since the last batch, since that saves work only for repeated changes.
+    /// Returns the row's checksum, or 0 if its computation is postponed (`PendingChecksumRows`). Postponing saves work only for repeated
+    /// changes, so it applies only to a long string that has already changed since the last batch.
     private mutating func computeOrPostponeChecksum(of value: StringValue, seed: UInt64, at key: HashedKey, id: UInt64) -> UInt64 {
         memory.pendingChecksumRows.remove(id: id)
         switch value {
@@ -517,8 +517,8 @@ struct OverlaidRows: Rows {
         if memory.expiryQueue != nil { memory.expiryQueue = .ofEmptyTable }
     }
 
-    /// Records a change of `key` if change tracking is on. It replaces a directly preceding change of the same key, so a key that is
-    /// removed and written again counts as written.
+    /// Records a change of `key` if change tracking is on. If the previous change was to the same key, this one replaces it. So a key that
+    /// is removed and then written again counts as written.
     mutating func trackKeyChange(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
         guard trackedKeyChanges != nil else { return }
         let earlier = trackedKeyChanges?.last?.key == key ? trackedKeyChanges?.removeLast() : nil

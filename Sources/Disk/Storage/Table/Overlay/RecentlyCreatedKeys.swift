@@ -1,15 +1,15 @@
 import DecreeRows
 
 /// The hashes of the keys that a table has created most recently. They can prove that a key was absent for the whole time between two
-/// reads. A look-up can't, since the key may have been created and removed in between. The hashes are not replicated, so a table that lacks
-/// them answers that the key may have existed.
+/// reads, which look-ups can't, since the key may have been created and removed in between. The hashes are not replicated. A table that
+/// does not have them answers that the key may have existed.
 struct RecentlyCreatedKeys: Sendable {
     private static let rememberedKeysMax: Int = 4096
 
     /// The largest row id at the time when the table was opened. The keys of rows with ids up to it are not recorded here.
     private let largestRowIDAtOpening: UInt64
-    /// A ring buffer of key hashes, indexed by row id. If an id was used without creating a key, its element keeps an older hash, which can
-    /// only cause a false positive.
+    /// A ring buffer of key hashes, indexed by row id. If an id was used without creating a key, its position keeps an older hash, which at
+    /// worst causes a false positive.
     private var keyHashRing: [UInt32] = []
 
     init(after firstID: UInt64) { self.largestRowIDAtOpening = firstID }

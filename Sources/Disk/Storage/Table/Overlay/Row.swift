@@ -1,6 +1,5 @@
 import DecreeRows
 
-/// A row that is held in memory.
 struct InMemoryRow: Sendable {
     let id: UInt64
     /// The string, or for a collection its encoded header.
@@ -42,13 +41,11 @@ struct RowHeader: Hashable, Sendable {
 
     /// When the key itself expires. That can differ from `expiresAt`, which for a hash may be the expiry time of a field.
     var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, collectionHeader) }
-    /// The row's TTL in the form that `TTLCounts` needs, or nil without one. Checking for nil here saves most rows a call into another
-    /// module.
+    /// The row's TTL in the form that `TTLCounts` needs, or nil if it has none. The nil check avoids a cross-module call for most rows.
     var ttl: RowTTL? { expiresAt == nil ? nil : RowTTL(expiresAt, kind, collectionHeader) }
     var keyState: KeyState { KeyState(modifiedSlot: modifiedSlot, expiresAt: keyExpiresAt, kind: kind) }
 }
 
-/// A row as it was read from the file.
 enum RowReadFromFile {
     case whole(InMemoryRow)
     /// The row's string was longer than the caller's limit, so only its length was read.
@@ -71,9 +68,9 @@ enum RowReadFromFile {
 
 /// The result of looking up a key or an element in memory.
 enum MemoryLookup<Value> {
-    /// Memory does not know, so the file has to be read.
+    /// The key or element is not in memory, so the file has to be read.
     case miss
-    /// Memory knows the value, or knows that there is none (nil).
+    /// The value was found in memory. Nil means that it is known not to exist.
     case known(Value?)
 }
 

@@ -18,7 +18,7 @@ struct RowChanges: Sendable {
     private var changeByKey = KeyMap<RowChange>()
     /// The rows that were created, ascending by id. Some may have been removed again.
     private(set) var createdRows: [(id: UInt64, key: [UInt8])] = []
-    /// The created rows of each Redis database except database 0, which the file's index of databases leaves out too.
+    /// The created rows, grouped by Redis database. Database 0 is left out, as it is from the file's index by database.
     private var createdRowsByDatabase: [DecreeRows.Database: [(id: UInt64, key: Key)]] = [:]
     /// The memory that these changes take. The size of the log entries is no substitute, since a short entry may change a long value.
     var memoryBytes: Int { rowBytes + elementBytes }
@@ -35,8 +35,8 @@ struct RowChanges: Sendable {
     private(set) var elementChangesByCollection: [UInt64: SortedMap] = [:]
     /// The ids of the removed collections whose elements have to be deleted from the file: those that existed before these changes.
     private(set) var removedCollectionIDs: [UInt64] = []
-    /// The element changes of large collections that were removed. They are kept only because freeing them here would be slow. The writer's
-    /// thread frees them later, with the whole batch (`ObsoleteChanges`).
+    /// The element changes of large collections that have been removed. Freeing them here would be slow, so they are kept until the
+    /// writer's thread frees the whole batch (`ObsoleteChanges`).
     private var elementChangesToFreeLater: [SortedMap] = []
     /// Freeing or iterating over more elements than this would block the table's thread for too long.
     static let largeCollectionElementCount: Int = 4096
@@ -122,8 +122,8 @@ struct RowChanges: Sendable {
         return rows[low...]
     }
 
-    /// How many changes touch a page at a random position in an index. The writer sizes its page cache by this number. The other changes
-    /// only overwrite rows, in the order of their pages.
+    /// The number of changes that touch an index page at a random position, by which the writer sizes its page cache. The other changes
+    /// only overwrite rows, in page order.
     var randomAccessChangeCount: Int {
         let rowCount = changeByKey.values.count { $0.idInFile != $0.row?.id || $0.row?.expiresAt != nil }
         return elementChangesByCollection.values.reduce(rowCount + removedTTLCount + removedCollectionIDs.count) { $0 + $1.count }
@@ -134,8 +134,8 @@ struct RowChanges: Sendable {
         changeByKey.values.compactMap { $0.idInFile == $0.row?.id ? nil : $0.idInFile }.sorted()
     }
 
-    /// Calls `body` for each row to update or insert in the file. An update rarely needs the key, so that is fetched on demand. The rows
-    /// ascend by id, because neighbouring ids share pages.
+    /// Calls `body` for each row to update or insert in the file, ascending by id, because neighbouring ids share pages. The key is passed
+    /// as a closure, since an update rarely needs it.
     func forEachUpsert(_ body: (InMemoryRow, _ isInFile: Bool, _ key: () -> Key) throws(StorageError) -> Void) throws(StorageError) {
         let changes = changeByKey.values
         // Sort pairs of id and position. That is much faster than sorting the rows themselves, which would cause reference counting.

@@ -36,7 +36,7 @@ package struct SubkeyBoundsCache: Sendable {
         else { return range }
         var narrowed = range
         if range.lower.precedes(known.lower) { narrowed.lower = known.lower }
-        // Lower the upper bound only if the range ends within this section. Otherwise it would lose the elements of later sections.
+        // Lower the upper bound only if the range ends within this section. Otherwise the read would miss the elements of later sections.
         if known.upper.precedes(range.upper), !section.wholeSubkeyRange.upper.precedes(range.upper) { narrowed.upper = known.upper }
         return narrowed
     }

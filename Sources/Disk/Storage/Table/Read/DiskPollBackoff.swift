@@ -2,10 +2,10 @@ import DecreePaxos
 
 /// The backoff of a read that polls for a page from the disk. It has to poll, since nothing signals the page's arrival.
 package struct DiskPollBackoff {
-    /// The most pages that a read is allowed to touch in non-blocking mode. The read starts over after each missing page, so a larger one
-    /// would repeat too much work. It blocks its thread instead.
+    /// The most pages that a read may touch in non-blocking mode. A read that needs more blocks its thread instead, because it would start
+    /// over after each missing page and repeat too much work.
     static let nonblockingPagesPerReadMax = 64
-    /// The most different pages for which one read polls. After that it blocks its thread instead.
+    /// The most missing pages that one read waits for by polling. If it needs more, it blocks its thread instead.
     private static let pagesPolledPerReadMax = 12
     /// The most times that a read polls for the same page, which takes about a second. After that it blocks its thread instead.
     private static let pollsPerPageMax = 500

@@ -23,8 +23,8 @@ final class FileReader {
     /// The most pages that look-ups are allowed to read in non-blocking mode. It is nil outside of that mode.
     private var nonblockingPagesMax: Int?
     let nonblockingReads = NonblockingReads()
-    /// Whether `nonblockingReads.begin` has been called. Non-blocking mode puts that off until its first look-up, since most reads need no
-    /// file.
+    /// Whether `nonblockingReads.begin` has been called. The call is postponed until the first look-up in non-blocking mode, since most
+    /// reads never touch the file.
     private var hasStartedNonblockingReads = false
 
     /// Creates a reader, without opening the file yet. The table's writer must have opened the file before, so that the file is complete.
@@ -40,8 +40,8 @@ final class FileReader {
         try openStatements?.connection.limitCache(byteCount: byteCount)
     }
 
-    /// Returns whether the file has had a look-up during the last 16 calls of this function. Callers use it to skip read-ahead while all
-    /// rows come from memory.
+    /// Returns whether a prefetch is worthwhile: whether any look-up read the file during the last 16 calls of this function. So callers
+    /// skip prefetching while all rows come from memory.
     func admitPrefetchIfRecentlyUsed() -> Bool {
         prefetchesSinceLastLookUp += 1
         return prefetchesSinceLastLookUp <= 16

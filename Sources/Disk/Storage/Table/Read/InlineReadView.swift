@@ -16,8 +16,7 @@ struct InlineReadView: ReadableRows {
     let time: UInt64
 
     fileprivate static let readBudgetBytes: Int = 48 << 10
-    /// A fixed charge against the read's byte budget for each row and element, on top of its size. It limits a read to fewer than 192 of
-    /// them.
+    /// The bytes charged to the read's budget for each row or element, in addition to its size. This limits a read to under 192 look-ups.
     private static let bytesChargedPerLookUp: Int = 256
 
     var count: UInt64 { rows.pointee.count }
@@ -111,8 +110,8 @@ extension OverlaidRows {
         try body(&self)
     }
 
-    /// Implements `InlineTable.withStringValue`: passes a short cached string to `body` without a copy. Returns false if that is not possible,
-    /// or if the string expires by `time`. It is `mutating` only so that the compiler does not copy `self`.
+    /// Implements `InlineTable.withStringValue`: passes a short cached string to `body` without a copy. Returns false if that is not
+    /// possible, or if the string expires by `time`. It is `mutating` only so that the compiler does not copy `self`.
     mutating func withCachedString(of key: Key, until time: UInt64, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         let hashed = HashedKey(key)
         guard let cached = rowCache[hashed] ?? fetchRowWithoutBlocking(hashed) else { return false }

@@ -38,7 +38,8 @@ final class LongReadRunner: Sendable {
         executor.enqueue { [self] in answerNext() }
     }
 
-    /// Queues a query ahead of the reads from the Paxos log. The replica sends one such query at a time, so the two kinds alternate.
+    /// Queues a long query ahead of the waiting reads that came through the Paxos log. Those don't starve, since the replica sends only one
+    /// such query at a time.
     func answer(_ query: Query, at time: ReadTime, _ machine: StateMachine, on view: TableView, done: @escaping Completion) {
         let work = Work(
             path: view.path, answer: { .longReadAnswered(try view.read { try $0.answer(query, at: time, machine) }) }, done: done)

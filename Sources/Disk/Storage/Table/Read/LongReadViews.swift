@@ -18,8 +18,8 @@ final class TableView: RowsView {
 
     private static let pageCacheBytes: Int = 4 << 20
 
-    /// Opens the view. `memory` has to hold all changes that the file lacks at this moment. `onFailure` gets the errors of the reads
-    /// through `RowsView`, whose callers can't tell damage from other errors.
+    /// Opens the view. `memory` has to hold all changes that are not in the file yet. `onFailure` receives the errors of reads made through
+    /// the `RowsView` protocol, whose callers can't tell damage from other errors.
     init(_ memory: OverlaidRows.InMemoryState, over file: FileReader, onFailure: @escaping @Sendable (StorageError) -> Void = { _ in })
         throws
     {
@@ -38,8 +38,7 @@ final class TableView: RowsView {
         (later.fileReader.path, later.memory.lastBatchNumber) == (path, lastBatchNumberAtOpening)
     }
 
-    /// Runs `body` on the view's rows. If `memory` is given, this read sees its unwritten changes instead of those that the view has
-    /// copied.
+    /// Runs `body` on the view's rows. If `memory` is given, it replaces the view's own copy of the unwritten changes for this read.
     func read(over memory: OverlaidRows.InMemoryState? = nil, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
         try rows.withLock { rows in
             guard let memory else { return try body(rows) }
@@ -73,11 +72,11 @@ final class TableView: RowsView {
     }
 }
 
-/// Gives each read in the log that is too long for the table's thread a `TableView`, so that another thread can answer it. The view shows
-/// the rows as they were at the read's slot. Confined to the table's thread.
+/// Opens a `TableView` for each logged read that is too long for the table's thread, so that another thread can answer it. The view shows
+/// the rows as they were at the read's slot. Only the table's thread may use this class.
 final class LongReadViews {
-    /// A read with the rows that it sees. Reads at different slots can share one view of the file. Each of them then brings its own copy of
-    /// the unwritten changes to the keys that it reads.
+    /// A long read, with the view of the rows that it has to see. Reads at different slots can share one view of the file. Each read then
+    /// has its own copy of the unwritten changes to its keys.
     struct ReadOnView: Sendable {
         let read: LongRead
         let view: TableView
@@ -86,10 +85,10 @@ final class LongReadViews {
         func outcome() throws -> Outcome { try view.read(over: partialOverlay) { try read.outcome(from: $0) } }
     }
 
-    /// The most views that each hold a copy of all unwritten changes. Each takes memory, and keeps the write-ahead log from being reset.
+    /// The most open views with a copy of all unwritten changes. Each takes memory, and keeps the write-ahead log from restarting.
     private static let fullOverlayViewsMax: Int = 4
-    /// The limit on open views for a read that copies only the unwritten changes of its own keys. It is above `fullOverlayViewsMax`,
-    /// since such views take little memory.
+    /// The most open views if a read needs only the unwritten changes to its own keys. It is higher than `fullOverlayViewsMax`, since such
+    /// views take little memory.
     private static let partialOverlayViewsMax = 32
 
     /// The open views, oldest first, each with the number of its unfinished reads.
@@ -104,7 +103,7 @@ final class LongReadViews {
         let whole = rows.memory
         if part == nil || !hasFile {
             guard openViews.count < (part == nil ? Self.fullOverlayViewsMax : Self.partialOverlayViewsMax) else { return false }
-            // If the view can't be opened, return false as for too many views: the process may merely be short of file descriptors.
+            // Treat a failure to open the view like having too many views, since the process may just be short of file descriptors.
             guard let view = try? TableView(part ?? whole, over: rows.fileReader) else { return false }
             openViews.append((view, 0))
         }
@@ -113,7 +112,7 @@ final class LongReadViews {
         return true
     }
 
-    /// Removes and returns the reads that have got a view since the last call. The caller has to answer them in this order.
+    /// Removes and returns the reads that were assigned a view since the last call. The caller has to answer them in this order.
     func takeReadsToStart() -> [ReadOnView] { readsToStart.isEmpty ? [] : exchange(&readsToStart, with: []) }
 
     func finishOldestRead() {

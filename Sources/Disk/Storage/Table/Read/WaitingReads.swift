@@ -53,13 +53,13 @@ final class CPUCostMeter {
     private static let costUnitsPerWrite: Int = 32
     private static let scriptStepsPerCostUnit = 40
 
-    /// The cost so far. When reads get their turn, it is set to minus their budget, and their turn ends when it reaches 0.
+    /// The CPU cost so far. A read time slice starts with this set to minus its budget, and ends when it reaches 0.
     var costUnits: Int = 0
 
     /// A read throws `TooMuchWork` when `costUnits` exceeds this, and then moves to another thread.
     var costUnitsMax: Int = .max
-    /// Whether a range of elements has been read since `SubkeyBoundsCache` was last refreshed. Only then is another refresh urgent, since
-    /// only range reads gain from it.
+    /// Whether a range of elements was read since `SubkeyBoundsCache` was last refreshed. Another refresh is urgent only if so, since only
+    /// range reads benefit from it.
     var hasReadElementRange: Bool = false
 
     func addReadCost(_ work: Int) throws(TooMuchWork) {

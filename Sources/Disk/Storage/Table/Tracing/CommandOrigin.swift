@@ -1,8 +1,8 @@
 package import DecreePaxos
 package import DecreeShardState
 
-/// Where a command first appeared in a shard's log. It can take effect at a later entry: if it runs in steps, waits for locked keys, or is a
-/// cross-shard transaction.
+/// The place in a shard's log where a command first appeared. The command takes effect at a later entry if it runs in steps, waits for
+/// locked keys, or is a cross-shard transaction.
 package struct CommandOrigin {
     package let slot: Slot
     package let stamp: Stamp

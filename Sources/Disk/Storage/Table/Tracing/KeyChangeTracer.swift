@@ -15,8 +15,8 @@ package final class KeyChangeTracer: ReplayTracer {
         package let changedElements: [ElementChange]
     }
 
-    /// The callback that receives each change of the key, and the rows after that change. The change is nil for the key's initial state.
-    /// The rows still show what has expired and has not been removed yet.
+    /// Receives each change of the key, with the table's rows after that change. The change is nil for the key's initial state. The rows
+    /// still include expired data that has not been removed yet.
     package typealias ChangeHandler = (Change?, any ReadableRows) throws -> Void
 
     private let key: Key
@@ -24,10 +24,10 @@ package final class KeyChangeTracer: ReplayTracer {
     private var doesShardServeKey = false
     private var hasRow = false
     private var hasReportedInitialState = false
-    /// The last `FLUSHDB` of the key's database that runs in steps. The key disappears only at a later entry, and that change is attributed
-    /// to this command.
+    /// The last multi-step `FLUSHDB` of the key's database. The key is deleted only at a later entry, but that is attributed to this
+    /// command.
     private var lastFlushCommand: CommandOrigin?
-    /// What a command that runs in steps has changed of the key so far. It is reported as one change when the command completes.
+    /// The changes that an unfinished multi-step command has made to the key. They are reported as one change when the command completes.
     private var unfinishedLongCommandChange: (slot: Slot, elements: [ElementChange])?
 
     package init(_ key: Key, report: @escaping ChangeHandler) {
@@ -57,8 +57,7 @@ package final class KeyChangeTracer: ReplayTracer {
 
     override func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {
         let isDeferred = if case .failed(.deferred) = outcome { true } else { false }
-        // Skip a command that goes on at later entries and whose first step is already recorded, or its change would be reported as
-        // complete.
+        // Skip a multi-step command whose first step is already recorded, since the call below would report its change as complete.
         if !isDeferred || unfinishedLongCommandChange == nil {
             try didApplyWrite(mutation, at: currentEntry.slot, isLast: true, isRefused: outcome.isRefusal, &rows)
         }

@@ -13,11 +13,11 @@ package struct TracedChanges {
 /// The base class for tracers, which observe a table while a tool replays a log on it. It attributes each change to the command that caused
 /// it. It sees the rows that the state machine writes, so it needs no knowledge of individual commands.
 package class ReplayTracer {
-    /// The keys that the shard serves at the moment. While a key moves, two shards have its row.
+    /// The shard's key transfers, which tell which keys it serves now. A row alone does not, since both shards have it while a key moves.
     package private(set) var transfers = KeyTransfers()
     private(set) var currentEntry = CommandOrigin(slot: .none, stamp: .zero, of: nil)
-    /// The origins of the commands that take effect later. A command that waits or runs in steps is listed under its own slot, and a
-    /// cross-shard transaction under the slot of its commit.
+    /// The origins of the commands that take effect at a later entry. The dictionary's key is the command's own slot if it waits or runs in
+    /// steps, and the slot of the commit for a cross-shard transaction.
     private var originsBySlot: [Slot: CommandOrigin] = [:]
     private var prepareOriginByTransaction: [TransactionID: CommandOrigin] = [:]
     private var lastWrite: (slot: Slot, position: Int?) = (.none, nil)
@@ -25,7 +25,7 @@ package class ReplayTracer {
     /// Called each time that the table is opened, before any entry is applied.
     func attach(to machine: StateMachine, _ rows: OverlaidRows) throws { transfers = machine.transfers }
 
-    /// Returns the origin of the command that is writing for `slot`. If it began before the replayed log, only its slot is known.
+    /// Returns the origin of the command that runs under `slot`. If that command precedes the replayed log, only its slot is known.
     final func origin(ofWriteAt slot: Slot) -> CommandOrigin {
         var origin =
             originsBySlot[slot]
@@ -52,7 +52,7 @@ package class ReplayTracer {
     /// Called after each step of a write. `isLast` means that the write is complete.
     func didApplyWrite(_ mutation: Mutation, at slot: Slot, isLast: Bool, isRefused: Bool, _ rows: inout OverlaidRows) throws {}
 
-    /// Called after each entry. A write that completes within its own entry gets no `didApplyWrite`, so an override reports it first.
+    /// Called after each entry. There is no `didApplyWrite` call for a single-entry write, so an override has to report that write first.
     func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {
         if case .failed(.deferred) = outcome { originsBySlot[currentEntry.slot] = originsBySlot[currentEntry.slot] ?? currentEntry }
         if !originsBySlot.isEmpty, machine.deferred.isIdle { originsBySlot = [:] }

@@ -7,7 +7,7 @@ package import DecreeShardState
 package struct TracedWrite {
     package let mutation: Mutation
     package let origin: CommandOrigin
-    /// The slot that identifies the command while the state machine runs it. It is unique among the running commands.
+    /// The slot under which the state machine runs the command. It serves as an id, since no two running commands share it.
     package let executionSlot: Slot
     /// Whether the write was refused, and so had no effect. This is set only after its last step.
     package fileprivate(set) var isRefused = false
@@ -25,7 +25,6 @@ package protocol WriteObserver: AnyObject {
 /// expired keys, or the move of a key to another shard.
 package final class WriteTracer: ReplayTracer {
     private let observer: any WriteObserver
-    /// The slots of the writes that have begun and not yet ended.
     private var runningWriteSlots: Set<Slot> = []
 
     package init(_ observer: any WriteObserver) { self.observer = observer }

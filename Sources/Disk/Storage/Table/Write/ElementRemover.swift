@@ -18,13 +18,13 @@ struct ElementRemover {
 
     init(pagesMax: Int) { remainingBudgetInHalfPages = 2 * Int64(pagesMax) }
 
-    /// Estimates how many half pages a deletion changes. An element costs one: a collection's elements are neighbours, and a page holds at
-    /// least two. A long value costs six: it may lie anywhere, and SQLite balances three pages for it.
+    /// Estimates a deletion's cost in half pages changed. An element costs 1, since a page holds at least two neighbouring elements. A long
+    /// value costs 6, since it may lie anywhere and SQLite rebalances three pages to delete it.
     private static func deletionCostInHalfPages(elements: Int64, longValues: Int64) -> Int64 { elements + 6 * longValues }
 
-    /// Deletes elements as part of a batch's transaction: first those of the small collections that the batch removes. Then it works on
-    /// large removed collections, and deletes twice as many bytes as the batch adds. Deleting only between batches would fall behind under
-    /// a lasting load.
+    /// Deletes elements of removed collections within a batch's transaction. First it deletes the small collections that the batch removes.
+    /// From large removed collections it then deletes twice as many bytes as the batch adds, because deleting only between batches would
+    /// fall behind under sustained load.
     mutating func deleteAsPartOfBatch(of changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
         try removeSmallCollections(changes.removedCollectionIDs, connection)
         var owed = 2 * changes.elementChangesByCollection.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
@@ -49,9 +49,9 @@ struct ElementRemover {
         try connection.integer("SELECT collection FROM removed_collections LIMIT 1").map { UInt64(bitPattern: $0) }
     }
 
-    /// Deletes the elements of those collections that are small, and lists the others in `removed_collections` for later. It counts the
-    /// rows in the file to decide. A collection's own count can be lower: it omits a stream's pending entries, and elements that the same
-    /// batch has removed earlier.
+    /// Deletes the elements of the small collections among `collections`, and lists the others in `removed_collections` for later. It
+    /// measures a collection by counting its rows in the file. The collection's stored count can be too low: it omits a stream's pending
+    /// entries, and elements that were removed earlier in the same batch.
     private mutating func removeSmallCollections(_ collections: [UInt64], _ connection: borrowing Connection) throws(StorageError) {
         guard !collections.isEmpty else { return }
         let count = try connection.prepare(

@@ -19,7 +19,7 @@ enum SnapshotFailure: Error {
 struct SnapshotCopier: ~Copyable {
     enum CopyStep: Sendable {
         case first, next
-        /// Copies all remaining pages, once the file has been written up to this slot.
+        /// The final step, which copies all remaining pages once the table's file has been written up to this slot.
         case last(atLeast: Slot)
     }
 
@@ -38,12 +38,12 @@ struct SnapshotCopier: ~Copyable {
     private let sqliteBackup: Backup
     private let destination: Connection
 
-    /// One step copies 1 MiB, so that the writer's other work does not wait long. Only the last step can be larger: it also copies the
-    /// pages of the batch that was written just before it.
+    /// The pages that one step copies: 1 MiB, so that the writer's other work does not wait long. Only the last step can be larger, since
+    /// it also copies the pages of the batch just before it.
     static let pagesPerStep = 256
     var pace = SnapshotCopyPace()
 
-    /// Begins a copy to `path`, which must hold no data yet. The file there becomes a valid database only when the copy is complete.
+    /// Begins copying `table` to `path`, which must be missing or empty. That file is a valid database only once the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
         let checksums = PageChecksums(PageMap(checksums: []))
         let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, checksums: checksums)
@@ -87,11 +87,11 @@ extension TableFile {
             return .needsBatchWriteBeforeLastStep
         }
         let isDone = try snapshotCopier?.copyReturningIsDone(pages: pages)
-        // Start the writeback of only the newest pages. A sync would also rewrite the earlier pages that each batch changes in the copy.
+        // Start writeback for the newest pages only. A full sync would also write the earlier pages again, which each batch keeps changing.
         do throws(StorageError) {
             if isDone == false { try environment.fileSystem.startWriteback(path, upTo: UInt64(copied * DatabaseKind.pageBytes)) }
         } catch {
-            // The error ends only the copy, since its file may merely have been deleted.
+            // Fail only the copy and not the table, since the copy's file may just have been deleted.
             snapshotCopier = nil
             return .ended(.failure(.other(error)))
         }

@@ -1,11 +1,10 @@
-/// Paces the copying of a table into a snapshot, so that it gets about as much of the writer's time as the table's batches. With only one
-/// step between two batches, a copy would make almost no progress under load.
+/// Paces the copying of a table into a snapshot, so that copying and writing batches get about equal shares of the writer's time. With only
+/// one copy step between two batches, a copy would make almost no progress under load.
 package struct SnapshotCopyPace {
-    /// The pages to copy for each row that a batch changes. Copying this many takes about as long as writing one row.
+    /// The number of pages to copy per row that a batch changes. Copying this many takes about as long as writing one row.
     private static let pagesDuePerChange: Int = 4
     private static let pagesDueMax: Int = 64 * SnapshotCopier.pagesPerStep
 
-    /// The pages to copy before the next batch.
     private var pagesDueBeforeNextBatch: Int = 0
 
     package init() {}

@@ -2,12 +2,11 @@ import DecreeSQLite
 
 /// Shrinks the table's file by giving its free pages back to the file system, in small steps between batches.
 extension TableFile {
-    /// How many free pages one step gives back to the file system. That delays a batch no longer than copying the next pages of a snapshot
-    /// does.
+    /// The number of free pages that one step returns to the file system. A step then delays a batch no more than a snapshot's copy step.
     private static let pagesPerShrinkStep = 256
-    /// The lower limit on the pages that one step of shrinking may change, so that it progresses however many replicas share the disk.
+    /// The minimum page budget of one shrinking step, which ensures progress however many replicas share the disk.
     private static let pagesPerStepMin = 64
-    /// A file can give back all of its free pages in one step only if at most this many of its pages are in use.
+    /// The most used pages that a file may have to release all of its free pages in a single step.
     private static let usedPagesMaxForOneStepShrink: Int64 = 16_384
 
     private static let fullAutoVacuumMode: Int64 = 1
@@ -41,7 +40,7 @@ extension TableFile {
     private var resultIfShrinkingIsBlocked: ShrinkStepResult? {
         // Wait while a snapshot is being copied. Shrinking moves pages, and each moved page would have to be copied again.
         if snapshotCopier != nil { return .needsMoreSteps }
-        // While a reader keeps the write-ahead log from being reset, shrinking frees nothing. It only lengthens that log, and uses up
+        // While a reader keeps the write-ahead log from restarting, shrinking frees nothing. It would only lengthen that log, and use up
         // scarce disk space that all shards need for their deletes.
         return isWALPinnedByReader && walLimit.isDiskSpaceLow(connection) ? .waitsForReader : nil
     }

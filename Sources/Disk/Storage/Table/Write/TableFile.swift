@@ -21,15 +21,15 @@ struct TableFile: ~Copyable {
     /// Whether the last checkpoint could not copy everything, because a reader still needs the older pages.
     private(set) var isWALPinnedByReader = false
     private var checkpointSchedule: CheckpointSchedule
-    /// A checkpoint truncates the write-ahead log only if it has at least this many frames. The disk space that the node keeps in reserve
-    /// is enough for a log of that length.
+    /// The fewest frames at which a checkpoint also truncates the write-ahead log. The node's disk space reserve is large enough for a log
+    /// of that length.
     let walTruncationThresholdFrames: Int
     /// The file is shrunk only if it has more free pages than this.
     let freePageShrinkThreshold: Int
     /// The copy of this file into a snapshot, while one is in flight.
     var snapshotCopier: SnapshotCopier?
     private var scrub = TableScrub()
-    /// How many background checks of all pages (`TableScrub`) have ended in a row without a write since the one before.
+    /// The number of consecutive scrub passes (background checks of all pages) during which nothing was written.
     private var scrubPassesWithoutChange = 0
     private var committedSlotAtLastScrub = Slot.none
     /// The batches that have yet to be written, in order. They stay here while a file lock, a reader or a full disk blocks the first.
@@ -157,8 +157,8 @@ struct TableFile: ~Copyable {
         return [1, 8, 64, 512][min(scrubPassesWithoutChange, 3)]
     }
 
-    /// Prepares the file of an idle table for closing, by emptying its write-ahead log. Idle means unchanged during `passes` background
-    /// checks of all pages. Returns what is needed to reopen the file, or nil if it has to stay open.
+    /// If the table is idle, empties its write-ahead log and returns what is needed to reopen the file after closing. Returns nil if the
+    /// file has to stay open. Idle means that nothing was written during `passes` background checks of all pages.
     mutating func prepareToCloseIfIdle(forScrubPasses passes: Int) throws(StorageError) -> ClosedFileState? {
         guard scrubPassesWithoutChange >= passes, pendingBatches.isEmpty, snapshotCopier == nil else { return nil }
         try checkFilesWereNotReplaced()
@@ -198,9 +198,8 @@ struct TableFile: ~Copyable {
     mutating func checkpoint(isForced isWanted: Bool = false) throws(StorageError) -> Slot? {
         let checkpoint: Checkpoint?
         didCheckpointHitFullDisk = false
-        // In a large table, checkpoint right after a batch of the maximum size. One checkpoint for several such batches would take so long
-        // that the next batch fills up, and clients' writes stop. Sharing a checkpoint saves work only in a small table, where batches
-        // write the same pages.
+        // In a large table, checkpoint right after each full batch. One checkpoint for several full batches would take so long that the
+        // next batch fills up and clients' writes stall. It would save work only in a small table, where batches write the same pages.
         let frames = connection.framesInLog
         let isEarly =
             exchange(&wasLastBatchFull, with: false) && frames >= walTruncationThresholdFrames / 4 && checksums.pageCount >= 8 * frames
@@ -215,7 +214,7 @@ struct TableFile: ~Copyable {
         guard let checkpoint else { return nil }
         isWALPinnedByReader = !checkpoint.isComplete
         if isWALPinnedByReader { return nil }
-        // Tell the page checksums about the checkpoint. They can't notice it by themselves if another program has copied the frames.
+        // Record the checkpoint explicitly. If another program has copied the frames, `checksums` has not seen that happen.
         try checksums.recordFullCheckpoint()
         // Truncate a long write-ahead log, since the next opening reads all of it. If a reader prevents that, a later checkpoint does it.
         if checkpoint.frames >= walTruncationThresholdFrames {

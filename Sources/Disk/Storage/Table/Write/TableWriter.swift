@@ -20,7 +20,6 @@ final class TableWriter: Sendable {
     /// space even after the copying has ended or the file has failed.
     let snapshotPathWithReservedSpace = Mutex<String?>(nil)
     private let nodeDirectory: String
-    /// Called when the file of an idle table has been closed.
     private let didCloseIdleFile: @Sendable (TableState) -> Void
     /// A number from 0 to 999 that spreads the maintenance timers of different tables. If a thousand closed tables reopened at the same
     /// moment, the load would delay heartbeats until leaders lose their leases.
@@ -30,8 +29,8 @@ final class TableWriter: Sendable {
     private let isShrinkingScheduled = Atomic(false)
     let usedFileBytes = Atomic(0)
     private let hadLargeBatchSinceHeapTrim = Atomic(false)
-    /// How many batches have been written since the file was closed for idleness. It is nil once the table counts as active again, or if it
-    /// was never closed.
+    /// The number of batches written since the idle table's file was last closed. Nil if it was never closed, or if the table counts as
+    /// active again.
     private let batchesSinceReopening = Mutex<Int?>(nil)
 
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
@@ -41,11 +40,10 @@ final class TableWriter: Sendable {
     /// when the last process ended.
     private static let idleAtStartupWALBytesMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
-    /// The page cache that one change at a random position needs: a page each of the index of keys, the index of expiry times, and the
-    /// rows.
+    /// The page cache needed for one change at a random position: one page each for the key index, the expiry index and the rows.
     private static let cacheBytesPerRandomAccessChange = 3 * DatabaseKind.pageBytes
-    /// An idle table that was reopened for a write is closed again if it gets at most `batchCount` batches within `time`. Otherwise one
-    /// write to each of a thousand shards would keep all their tables open.
+    /// The write rate up to which a reopened table still counts as idle, and is closed again: `batchCount` batches within `time`. Otherwise
+    /// one write to each of a thousand shards would keep all their tables open.
     private static let idleWriteRateMax: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let startupMaintenanceDelay = TimeSpan.milliseconds(40_000)
     /// How long a batch must stall on a full disk before it is reported as too large. The disk may be full only briefly, and the report
@@ -68,8 +66,8 @@ final class TableWriter: Sendable {
         timerJitterPermille = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
         self.file = GuardedFile(file, onFailure: failed)
-        // At startup, close an idle table right away, and put off shrinking and checking its file. The next replica that opens can then
-        // reuse its memory, and that maintenance takes no CPU time from the elections.
+        // At startup, close an idle table immediately, and postpone shrinking and checking its file. The next replica that opens can then
+        // reuse the memory, and maintenance takes no CPU time from elections.
         if environment.limits.closesTableFileAfterStartup,
             (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleAtStartupWALBytesMax,
             closeIfIdle(forScrubPasses: 0)
@@ -100,8 +98,8 @@ final class TableWriter: Sendable {
         }
     }
 
-    /// Returns free memory to the system when a small batch follows large ones. A bulk load, such as the split of a shard, leaves much free
-    /// memory in the heap. Returning it earlier would be wasted, since the load keeps reusing it.
+    /// Returns free heap memory to the system when a small batch follows large ones, which marks the end of a bulk load such as a shard
+    /// split. Returning it during the load would be wasted, since the load keeps reusing it.
     private func releaseMemory(afterBatchOf byteCount: Int) {
         if byteCount >= Self.largeBatchBytes { hadLargeBatchSinceHeapTrim.store(true, ordering: .relaxed) }
         if byteCount < Self.largeBatchBytes / 16, hadLargeBatchSinceHeapTrim.exchange(false, ordering: .relaxed) {
@@ -167,8 +165,8 @@ final class TableWriter: Sendable {
         if let cacheShare { try file.resizePageCache(byteCount: cacheShare.bytesPerCache) }
     }
 
-    /// Sizes SQLite's page cache for a batch. Pages that the batch changes repeatedly have to stay in the cache, or SQLite would write them
-    /// many times. The cache is kept no larger than that. SQLite then writes the other pages early, which spreads the disk writes over the
+    /// Sizes SQLite's page cache for a batch. The cache must hold the pages that the batch changes repeatedly, or SQLite would write them
+    /// many times. It should hold no more than those, so that SQLite writes the other pages early and spreads the disk writes over the
     /// whole transaction.
     private func resizePageCache(of file: inout TableFile, for changes: RowChanges) throws(StorageError) {
         guard let cacheShare else { return }
@@ -189,7 +187,7 @@ final class TableWriter: Sendable {
         if stallCause == .diskFull, milliseconds >= Self.oversizedBatchWaitMilliseconds { reportBatchIfOversized() }
     }
 
-    /// Reports the stalled batch as too large if it covers several entries, and has more changes than a batch may have on a full disk.
+    /// Reports the blocked batch as too large if it covers several entries, and exceeds the change limit that applies on a full disk.
     private func reportBatchIfOversized() {
         let quota = BatchSchedule.guaranteedDiskQuota(freeBytes: 0, environment.limits, environment.writeMemoryBudget)
         let slot: Slot?? = file.perform { (file) throws(StorageError) in
@@ -231,12 +229,12 @@ final class TableWriter: Sendable {
             let result = file.performCatchingFullOrBusy { (file) throws(StorageError) in
                 try file.shrink(isLowOnSpace: isLowOnSpace, replicaCount: environment.writeMemoryBudget.replicaCount)
             }
-            // Shrinking needs some free space before it can free any, so free the disk space that the node keeps in reserve. The next batch
-            // or `checkpointDespiteFullDisk` starts shrinking again.
+            // Release the node's disk space reserve, since shrinking needs some free space before it can free any. Shrinking resumes with
+            // the next batch or `checkpointDespiteFullDisk`.
             if case .failure(let error)? = result, error.kind == .full { releaseDiskReserve() }
             guard case .success(let step)? = result, step != .notNeeded else { return }
-            // Force a checkpoint after the last step, since the file gets smaller only at a complete checkpoint. Force one while waiting
-            // for a reader too, since its success shows that the reader has left.
+            // Force a checkpoint after the last step, since only a complete checkpoint makes the file smaller. Also force one while a
+            // reader blocks shrinking, since a successful checkpoint shows that the reader has finished.
             checkpoint(isForced: step != .needsMoreSteps || isLowOnSpace)
             if step == .finished { HeapTrimmer.scheduleTrim() } else { scheduleShrinking(isLowOnSpace: isLowOnSpace) }
         }
@@ -255,7 +253,7 @@ final class TableWriter: Sendable {
             if isWanted { try file.checkFilesWereNotReplaced() }
             usedFileBytes.store(try file.usedBytes(), ordering: .relaxed)
             let durable = try file.checkpoint(isForced: isWanted)
-            // Keep trimming the write-ahead log until clients' writes resume. Otherwise it would take all the space that deletes free.
+            // While disk space is short, keep trimming the write-ahead log. Otherwise it would take all the space that deletes free.
             try isShortOfSpace ? file.trimWALIfGrown() : file.walTrimmer.recordBaselineSize()
             // Another checkpoint is also needed if a reader has blocked this one. Comparing slots can miss that, since shrinking the file
             // writes frames without advancing the slot.
@@ -286,8 +284,7 @@ final class TableWriter: Sendable {
                 return try file.scrubStepReturningDelayFactor()
             }
             guard let pause else { return }
-            // If the table is idle and its file gets closed, wait about eight times longer, since the next check of its pages has to open
-            // the file again.
+            // If the table is idle and its file is closed now, wait about eight times longer, since the next scrub has to reopen the file.
             scheduleScrub(
                 after: pause > 1 && closeIfIdle(forScrubPasses: environment.limits.scrubPassesBeforeIdleTableCloses)
                     ? 8 * pause * (1000 + timerJitterPermille) / 1000 : pause)
