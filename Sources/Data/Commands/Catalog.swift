@@ -1,4 +1,4 @@
-/// Every operation, with blank operands. To add one, add it to the list of its data type.
+/// The registry of all operations, each as a default-initialized value. A new operation must be added to the list of its data type.
 package enum Catalog {
     private static let strings: [any DataOperation] = [
         SetString(), SetStrings(), Append(), SetRange(), GetAndDelete(), DeleteIfEqual(), Increment(), IncrementDecimal(), GetStrings(),
@@ -46,7 +46,7 @@ package enum Catalog {
 
     private static let blocking: [any DataOperation] = [AwaitElements(), StopAwaiting(), StreamLastIDs()]
 
-    /// Commands that have no operation of their own: `GET`, and the reads of all keys.
+    /// Commands that have no operation type: `GET`, and those that read the whole keyspace.
     private static let otherCommands: [DataCommand] = [.get] + DataCommand.keyspace
 
     private static let operations: [any DataOperation] = [
@@ -55,13 +55,13 @@ package enum Catalog {
 
     package static let commands: [DataCommand] = otherCommands + operations.flatMap { type(of: $0).commands }
 
-    /// One blank operation for each code.
+    /// One default-initialized operation for each operation code.
     package static let variants: [any DataOperation] = operations.flatMap { $0.erasedVariants }
 
     private static let reads: [(any ReadOperation)?] = tableByCode { $0 as? any ReadOperation }
     private static let writes: [AnyWrite?] = tableByCode { ($0 as? any WriteOperation)?.erased }
 
-    /// The blank operation with this code, from which decoding starts.
+    /// Returns the default-initialized operation with this code, from which decoding starts.
     package static func read(_ number: UInt8, isCollection: Bool) -> (any ReadOperation)? { reads[index(number, isCollection)] }
     package static func write(_ number: UInt8, isCollection: Bool) -> AnyWrite? { writes[index(number, isCollection)] }
 

@@ -18,7 +18,7 @@ package enum DumpPayload {
 
     /// Decodes a payload. `bytesMax` is the size of the largest write, and also bounds decompressed strings. Throws `RequestError`.
     package static func value(in bytes: Bytes, bytesMax: Int) throws -> RDBValue {
-        // Each byte may become an element, and an element takes much more memory than a byte.
+        // Refuse an oversized payload before decoding it: each byte may become an element, which takes much more memory than a byte.
         guard bytes.count - bytesMax <= bytesMax else {
             throw RequestError(limit: "ERR a payload of \(bytes.count) bytes is more than a write of \(bytesMax) bytes can hold")
         }

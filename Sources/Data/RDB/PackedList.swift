@@ -41,8 +41,8 @@ enum PackedList {
         }
     }
 
-    /// Returns the width of an entry's back length, at seven bits per byte. For 16,383 and the maximum of each greater width, older servers
-    /// use one more byte than newer ones.
+    /// Returns the width in bytes of an entry's back length, which holds seven bits per byte. For the largest length of each width, from
+    /// 16,383 up, older servers use one more byte than newer ones.
     fileprivate static func backLengthWidth(_ byteCount: Int, isShortForm: Bool) -> Int {
         byteCount < 0x80 ? 1 : (Int.bitWidth - (byteCount + (isShortForm ? 0 : 1)).leadingZeroBitCount + 6) / 7
     }

@@ -27,7 +27,6 @@ package enum RDBChunk: Hashable, Sendable {
     }
 }
 
-/// Assembles a value from its chunks.
 struct ChunkJoiner {
     private var strings: [Bytes] = []
     private var fields: [RDBValue.Field] = []
@@ -46,7 +45,7 @@ struct ChunkJoiner {
         }
     }
 
-    /// Nil for an empty collection.
+    /// The assembled value; nil for an empty collection.
     var value: RDBValue? {
         switch last {
         case .string(let string): return .string(string)

@@ -8,7 +8,7 @@ package protocol RDBSource {
     func bytes(at offset: Int, count: Int) throws -> Bytes
 }
 
-/// Why a file can't be read. `text` continues a sentence that begins with the file's name.
+/// Why a file can't be read. `text` is worded to follow the file's name in a sentence.
 package struct RDBFileError: Error, Hashable {
     package let text: String
 }
@@ -26,7 +26,7 @@ package struct RDBFileReader {
     package struct Key: Hashable, Sendable {
         package let database: UInt64
         package let name: Bytes
-        /// In milliseconds since 1970.
+        /// When the key expires, in milliseconds since 1970.
         package let expiresAt: Int64?
         let type: RDBType
 
@@ -36,7 +36,6 @@ package struct RDBFileReader {
     package enum Item: Hashable, Sendable {
         /// A key. The caller must consume its value with `readValue` before calling `next` again.
         case key(Key)
-        /// The source of a function library.
         case library(Bytes)
     }
 
@@ -48,11 +47,10 @@ package struct RDBFileReader {
     private let source: any RDBSource
     private var reader: RDBReader
     private var database: UInt64 = 0
-    /// The database that is selected when replication continues after this file. A Redis replica that forwards its primary's stream sends
-    /// no `SELECT` first.
+    /// The database to which the replication stream after this file applies at first. It is needed because a Redis replica that forwards
+    /// its primary's stream does not begin with a `SELECT`.
     package private(set) var replicationDatabase: Int64 = 0
 
-    /// How many bytes have been read.
     package var offset: Int { reader.offset }
 
     package static func hasMagicPrefix(_ bytes: Bytes) -> Bool { bytes.starts(with: "REDIS".utf8) || bytes.starts(with: "VALKEY".utf8) }

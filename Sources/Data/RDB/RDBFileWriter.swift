@@ -19,7 +19,6 @@ package struct RDBFileWriter {
     private var writer = RDBWriter()
     private var checksum = RDBChecksum()
     private var database: UInt64?
-    /// The type of the value being written.
     private var type: RDBType = .string
     private var earliestFieldExpiry: Int64?
     private var entryCount: Int = 0
@@ -32,7 +31,7 @@ package struct RDBFileWriter {
             raw: Bytes((dialect == .valkey ? "VALKEY080" : dialect == .redis || dialect == .redis74 ? "REDIS0012" : "REDIS0010").utf8))
     }
 
-    /// Starts a file for `DUMP` payloads. The file gets the RDB version of the server that produced `dump`.
+    /// Starts a file that will hold `DUMP` payloads. The file gets the same RDB version as `dump`.
     package init(forDumpsLike dump: Bytes) {
         let version = dump.suffix(DumpPayload.footerByteCount).first ?? 0
         let digits = String(10_000 + Int(max(version, 5)))
@@ -88,7 +87,7 @@ package struct RDBFileWriter {
         }
     }
 
-    /// Clamps a field's expiry time, since Redis refuses a file with a later one.
+    /// Clamps a field's expiry time to the latest that Redis accepts in a file.
     private func clampedExpiry(_ time: Int64) -> Int64 { min(time, 1 << 46 - 1) }
 
     package mutating func write(_ chunk: RDBChunk) {
@@ -115,7 +114,7 @@ package struct RDBFileWriter {
         }
     }
 
-    /// False once a value was written that some of the dialect's servers can't load.
+    /// Whether every server of the dialect can load all that was written so far.
     package var fitsDialect: Bool {
         dialect == .common
             ? !writer.hasAmbiguousBackLength && earliestFieldExpiry == nil : dialect != .redis70 || earliestFieldExpiry == nil

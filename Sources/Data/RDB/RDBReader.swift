@@ -1,7 +1,6 @@
 import DecreeRESP
 import DecreeRows
 
-/// The error for malformed RDB data.
 let badFormat = RequestError("ERR Bad data format")
 
 func require(_ condition: Bool) throws { if !condition { throw badFormat } }
@@ -9,22 +8,21 @@ func require(_ condition: Bool) throws { if !condition { throw badFormat } }
 /// Reads the numbers and strings of the RDB format. It throws `RequestError`, and any error of its source.
 struct RDBReader {
     private var unreadBytes: ArraySlice<UInt8>
-    /// How many more bytes compressed strings may expand to.
+    /// How many more bytes decompression may produce, over all strings.
     private var expansionBytesLeft: Int
     private var source: (any RDBSource)?
     /// Where `unreadBytes` ends in the source.
     private var bufferEndOffset: Int = 0
     private var stringBytesMax: Int = .max
-    /// The length of a string that was skipped as too long. An empty string was returned instead.
+    /// The length of a string that was too long to read, if there was one. It was skipped, and an empty string was returned instead.
     var skippedByteCount: UInt64?
     /// The sum of the lengths of all strings so far.
     private(set) var stringByteCount: Int = 0
-    /// Whether a read went past the end of the input.
     private(set) var didReadPastEnd: Bool = false
 
     private enum Length {
         case bytes(UInt64)
-        /// An integer of this many bytes, which represents the string of its digits.
+        /// The string is stored as an integer of this many bytes, and consists of that integer's digits.
         case number(Int)
         case compressed
     }

@@ -1,7 +1,7 @@
 import DecreeRows
 
-/// The flags of a stream entry in a listpack. Redis packs about a hundred entries into one listpack. It begins with a list of field names,
-/// which entries with the same names omit.
+/// The flags of a stream entry in a listpack. Redis packs about a hundred entries into one listpack. The listpack begins with a list of
+/// field names, and an entry that has those same names omits them.
 private enum EntryFlags {
     static let isRemoved: Int64 = 1
     static let hasSameNames: Int64 = 2
@@ -42,7 +42,7 @@ extension RDBWriter {
             pack.write(Int64(bitPattern: entry.id.sequence &- first.id.sequence))
             if !isSame { pack.write(Int64(entry.fields.count / 2)) }
             for (index, text) in entry.fields.enumerated() where !isSame || !index.isMultiple(of: 2) { pack.write(text: text) }
-            // The number of the entry's items, for reading backwards.
+            // Each entry ends with its number of items, so that it can be read backwards.
             pack.write(Int64(isSame ? 3 + entry.fields.count / 2 : 4 + entry.fields.count))
         }
         write(length: 16)

@@ -5,7 +5,7 @@ package enum RDBValue: Hashable, Sendable {
     package struct Field: Hashable, Sendable {
         package let name: Bytes
         package let value: Bytes
-        /// In milliseconds since 1970. Without a TTL it is nil, or 0 in a format that stores a time for every field.
+        /// When the field expires, in milliseconds since 1970. Without a TTL it is nil, or 0 if the format has a time for every field.
         package let expiresAt: Int64?
 
         package init(name: Bytes, value: Bytes, expiresAt: Int64? = nil) {

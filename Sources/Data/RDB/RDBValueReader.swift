@@ -5,7 +5,7 @@ struct RDBValueReader {
     let type: RDBType
     let emitChunk: (RDBChunk) throws -> Void
 
-    /// Reads the value, and returns nil. If Decree does not support its type, this skips the value and returns a description of it.
+    /// Passes the value to `emitChunk`, and returns nil. Skips a value whose type Decree does not support, and returns its description.
     func read(from reader: inout RDBReader) throws -> String? {
         switch type {
         case .string: try emitChunk(.string(try reader.text()))
@@ -96,7 +96,7 @@ struct RDBValueReader {
         return byteCount == 254 ? .infinity : byteCount == 255 ? -.infinity : score(try reader.take(byteCount))
     }
 
-    /// Reads a hash field. It begins with its expiry's offset from `earliestFieldExpiry` plus 1, or with 0 if it has no TTL.
+    /// Reads a hash field. Its first number is 0 if it has no TTL, and otherwise its expiry minus `earliestFieldExpiry`, plus 1.
     private static func field(_ reader: inout RDBReader, after earliestFieldExpiry: Int64) throws -> RDBValue.Field {
         guard earliestFieldExpiry >= 0, let distance = Int64(exactly: try reader.length()), distance - 1 <= .max - earliestFieldExpiry
         else {
@@ -106,7 +106,8 @@ struct RDBValueReader {
             name: reader.text(), value: reader.text(), expiresAt: distance == 0 ? 0 : earliestFieldExpiry + (distance - 1))
     }
 
-    /// Skips an array: a count, an optional next insertion index, and the elements. Each has an index and a tag; tags 1 and 2 are numbers.
+    /// Skips a value of Redis's array type: a count, an optional next insertion index, and the elements. Each element has an index and a
+    /// tag; tags 1 and 2 mean a number.
     private static func skipArray(_ reader: inout RDBReader) throws {
         let count = try reader.length()
         if try reader.length() != 0 { _ = try reader.length() }

@@ -1,9 +1,9 @@
 import DecreeRows
 
-/// Writes values in the RDB format.
 struct RDBWriter {
     private(set) var bytes: Bytes = []
-    /// Whether listpacks use newer servers' shorter back lengths. `hasAmbiguousBackLength` records whether that affected the output.
+    /// Whether to write the back lengths of listpack entries in the shorter form of newer servers. `hasAmbiguousBackLength` becomes true
+    /// once an entry is written on which the two forms differ.
     var hasShortBackLengths: Bool = false
     var hasAmbiguousBackLength: Bool = false
 
@@ -11,7 +11,7 @@ struct RDBWriter {
 
     mutating func write(raw: Bytes) { bytes += raw }
 
-    /// Little-endian.
+    /// Writes an integer in little-endian order.
     mutating func write(_ number: some FixedWidthInteger) { withUnsafeBytes(of: number.littleEndian) { bytes += $0 } }
 
     mutating func write(length: UInt64) {

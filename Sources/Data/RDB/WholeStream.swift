@@ -31,7 +31,7 @@ package struct WholeStream: Hashable, Sendable {
         package let lastSeenAt: UInt64
         /// When the consumer last received an entry; 0 if never.
         package let lastActiveAt: UInt64
-        /// The total number of pending entries. `pending` may list only the first ones.
+        /// The consumer's total number of pending entries. `pending` may list only the first ones.
         package let pendingCount: UInt64
         package let pending: [Delivery]
 
@@ -63,9 +63,8 @@ package struct WholeStream: Hashable, Sendable {
     }
 
     package let last: StreamID
-    /// The highest ID that was removed.
+    /// The highest entry ID that was deleted.
     package let maxDeletedID: StreamID
-    /// The number of entries that were ever added.
     package let entriesAdded: UInt64
     package var entries: [Entry]
     package var groups: [Group]

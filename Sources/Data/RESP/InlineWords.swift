@@ -4,7 +4,7 @@ struct InlineWords {
     private(set) var bytes: [UInt8] = []
     private(set) var spans: [ArgumentSpan] = []
 
-    /// Nil if the quotes are not balanced.
+    /// Splits a line. Returns nil if its quotes are not balanced.
     init?(_ line: UnsafeRawBufferPointer) {
         var index = 0
         while true {

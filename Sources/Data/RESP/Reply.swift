@@ -1,10 +1,10 @@
 /// A reply, independent of the protocol version in which it is written.
 package enum Reply: Hashable, Sendable {
     case simple(String)
-    /// Begins with the error's code, as in `ERR syntax error`.
+    /// An error. The text begins with the error's code, as in `ERR syntax error`.
     case error(String)
     case integer(Int64)
-    /// A floating-point number as text. RESP2 has a string instead.
+    /// A floating-point number as text. RESP2 sends it as a string.
     case decimal(String)
     case bulk([UInt8])
     case text(String)
@@ -16,19 +16,19 @@ package enum Reply: Hashable, Sendable {
     case array([Reply])
     /// An array of strings and nulls. A long answer is written directly from the list, without a `Reply` for each string.
     case strings(StringList)
-    /// Keys and values, alternating. RESP2 has an array instead.
+    /// Keys and values, alternating. RESP3 sends a map, and RESP2 a flat array.
     case map([Reply])
     /// A `map` whose keys and values are all strings.
     case stringMap(StringList)
-    /// RESP2 has an array instead.
+    /// A RESP3 set. RESP2 sends it as an array.
     case set([Reply])
     /// A flat list of pairs. RESP3 writes each pair as a nested array, and RESP2 keeps the list flat.
     case pairs([Reply])
     /// Like `pairs`, for members and their scores. RESP3 marks the scores as numbers.
     case scoredMembers(StringList)
-    /// Keys and values, alternating. RESP3 has a map, and RESP2 an array of pairs.
+    /// Keys and values, alternating. RESP3 sends a map, and RESP2 an array of pairs.
     case mapOrPairs([Reply])
-    /// An unsolicited message, or a reply to `SUBSCRIBE` and related commands. RESP2 has an array instead.
+    /// An unsolicited message, or a reply to `SUBSCRIBE` and related commands. RESP2 sends it as an array.
     case push([Reply])
     /// A reply already encoded in the client's RESP version.
     case written([UInt8])
@@ -48,7 +48,7 @@ package enum Reply: Hashable, Sendable {
         }
     }
 
-    /// Empty unless the reply is an `array`.
+    /// The items of an `array`; empty for any other reply.
     package var items: [Reply] { if case .array(let items) = self { items } else { [] } }
 
     /// The reply's approximate size in memory.

@@ -1,4 +1,3 @@
-/// Thrown for bytes that are not a valid reply.
 package struct MalformedReply: Error, Hashable {
     /// The beginning of the malformed line.
     package let start: String
@@ -14,9 +13,9 @@ package enum ReplyLine {
     case error(UnsafeRawBufferPointer)
     case integer(Int64)
     case null
-    /// This many bytes and a line break follow.
+    /// A bulk string's header: this many bytes and a line break follow.
     case bulk(Int)
-    /// This many replies follow.
+    /// An array's header: this many replies follow.
     case array(Int)
 
     /// The line at the start of `bytes`, and its length with the line break. Nil while it is incomplete.

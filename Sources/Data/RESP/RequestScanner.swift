@@ -16,7 +16,7 @@ struct ArgumentSpan: Sendable {
 ///               words LF                                        an inline command
 @usableFromInline package struct RequestScanner: Sendable {
     package enum Progress {
-        /// The rest has not arrived yet.
+        /// The rest of the request has not arrived yet.
         case incomplete
         /// Nothing to answer: an empty line or an empty array.
         case empty
@@ -44,7 +44,6 @@ struct ArgumentSpan: Sendable {
     /// Whether the client is not authenticated yet. Its requests may then be only as large as authentication needs.
     package var isUnauthenticated = false
     private var stage = Stage.start
-    /// The number of bulk strings that are still to come.
     private var missingBulkCount = 0
     /// How many bytes of an inline command were already searched for a line feed.
     private var searchedByteCount = 0

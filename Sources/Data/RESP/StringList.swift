@@ -3,7 +3,7 @@
 package struct StringList: RandomAccessCollection, Sendable {
     private enum Storage {
         case separate([[UInt8]?])
-        /// Each string begins where the one before it ends.
+        /// All strings, concatenated in `bytes`. `ends` holds the offset at which each one ends.
         case packed(bytes: [UInt8], ends: [Int])
     }
 
@@ -64,7 +64,8 @@ package struct StringList: RandomAccessCollection, Sendable {
         return firsts.list
     }
 
-    /// Collects strings. It packs them until the first null or long string, which is cheaper to share than to copy.
+    /// Builds a `StringList`. It packs strings into one buffer until it meets a null or a long string. From then on it stores them
+    /// separately, since a long string is cheaper to share than to copy.
     package struct Builder {
         private static let packedStringBytesMax: Int = 1024
         private static let expectedStringBytes: Int = 32
@@ -104,7 +105,7 @@ package struct StringList: RandomAccessCollection, Sendable {
             string.withUnsafeBytes { append(copying: $0) }
         }
 
-        /// Reserves the estimated capacity. Doubling would cost twice the page faults, which are a large part of a long answer's time.
+        /// Reserves the estimated capacity. Growing by doubling would cause twice the page faults, a large cost for a long answer.
         private mutating func reserveForExpectedCount() {
             ends.reserveCapacity(expectedCount)
             bytes.reserveCapacity(Swift.min(bytes.count * expectedCount / Self.sampleCount / 4 * 5, Self.reservedBytesMax))

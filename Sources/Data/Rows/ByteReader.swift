@@ -23,7 +23,6 @@
 
     @inlinable package var remaining: Int { buffer.count - position }
 
-    /// Throws if bytes are left over.
     @inlinable package func finish() throws(CodingError) {
         if remaining > 0 { throw .trailingBytes(remaining) }
     }

@@ -3,7 +3,6 @@
 @usableFromInline package struct ByteWriter: Sendable {
     @usableFromInline var storage: [UInt8] = []
 
-    /// `capacity` is an estimate of the total size, in bytes.
     @inlinable package init(capacity: Int = 0) { storage.reserveCapacity(capacity) }
 
     @inlinable package var bytes: [UInt8] { storage }

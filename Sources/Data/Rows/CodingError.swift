@@ -1,8 +1,7 @@
-/// The reason why bytes can't be decoded. Nothing has been changed, and this version will never be able to read them.
+/// Why bytes can't be decoded. Nothing has been changed, and retrying with this release will not help.
 @usableFromInline package enum CodingError: Error, Hashable, CustomStringConvertible {
     /// The bytes end before the value does.
     case truncated
-    /// Bytes are left over after the value.
     case trailingBytes(Int)
     /// Another version of this software wrote the bytes.
     case unknownVersion(UInt8)

@@ -2,7 +2,7 @@ import DecreeHashing
 
 /// The metadata of a hash, set, sorted set, list or stream, stored in its key's row. Each element has a row of its own.
 package struct Collection: Hashable, Sendable {
-    /// The numbers are part of the disk format.
+    /// The collection's data type. The numbers are part of the disk format.
     package enum Kind: UInt8, Hashable, Sendable, CaseIterable {
         case hash = 1
         case set = 2
@@ -10,18 +10,18 @@ package struct Collection: Hashable, Sendable {
         case list = 4
         case stream = 5
 
-        /// Whether elements are looked up by their own bytes (a field or a member).
+        /// Whether elements are looked up by name: a hash's fields, or a set's or sorted set's members.
         package var hasMembers: Bool { self == .hash || self == .set || self == .sortedSet }
     }
 
     package let kind: Kind
-    /// Links the element rows to this collection. It is unique within the shard, and never reused.
+    /// The id by which the element rows refer to this collection. It is unique within the shard, and never reused.
     package var id: UInt64
     /// The number of elements as clients see it: a member of a sorted set counts once, although it has several rows.
     package var count: UInt64 = 0
     /// The sum of the checksums of all elements, so that the elements can be verified against the key's row.
     package var hash: UInt64 = 0
-    /// Additional numbers, whose meaning depends on `kind`.
+    /// Further metadata, which depends on `kind`: for example a list's end positions, or a stream's last ID.
     package var details: [UInt64] = []
     /// The insertion order of a small hash or set, encoded by `MemberOrder`. It needs feature level 4.
     package var order: Bytes?
@@ -31,7 +31,8 @@ package struct Collection: Hashable, Sendable {
         self.id = id
     }
 
-    /// A copy with `order` folded into `hash`. It identifies the collection equally well, but is short, and every release can read it.
+    /// A copy without `order`, whose checksum is added to `hash` instead. It identifies the collection as well as the original does, but is
+    /// short, and every release can read it.
     package var summary: Collection {
         var summary = self
         if let order = summary.order.take() { summary.hash &+= Checksum.of(order) }

@@ -13,13 +13,13 @@ package struct Database: Hashable, Sendable {
 
     private init(number: UInt8) { self.number = number }
 
-    /// Nil if there is no such database.
+    /// Returns nil if no database has this number.
     package init?(_ number: Int64) {
         guard 0..<Int64(Self.count) ~= number else { return nil }
         self.init(number: UInt8(number))
     }
 
-    /// No text ends with this marker, since 0xFF is not valid in UTF-8. The leading 0 hides the suffix in SQLite's shell.
+    /// The start of a database suffix. No UTF-8 text contains it, because of the 0xFF. The leading 0 hides the suffix in SQLite's shell.
     private static let marker: [UInt8] = [0x00, 0xFF, 0x64, 0x62, 0xFF]
 
     private static let suffixLength: Int = marker.count + 1
@@ -45,7 +45,6 @@ package struct Database: Hashable, Sendable {
     /// Whether a stored key is an escaped key of database 0.
     package static func isEscaped(_ key: [UInt8]) -> Bool { key.last == 0 && hasDatabaseSuffix(key) }
 
-    /// The database to which a stored key belongs.
     package init(of key: [UInt8]) { self.init(number: Self.numberInSuffix(of: key, end: key.count) ?? 0) }
 
     /// Converts a client's key to its stored form.
@@ -57,7 +56,7 @@ package struct Database: Hashable, Sendable {
 
 /// The number of keys in each database except database 0.
 package struct OtherDatabaseKeyCounts: Hashable, Sendable {
-    /// Index 0 is database 1. Empty while only database 0 is in use.
+    /// The counts, starting with database 1. Empty while only database 0 is in use.
     private var counts: [Int64] = []
 
     package init() {}
@@ -92,7 +91,7 @@ extension OtherDatabaseKeyCounts: CustomStringConvertible {
         counts.enumerated().filter { $0.element != 0 }.map { "\($0.offset + 1):\($0.element)" }.joined(separator: " ")
     }
 
-    /// Nil if the text is not of this form.
+    /// Parses the text form. Returns nil if it is malformed.
     package init?(_ text: String) {
         for part in text.split(separator: " ") {
             let numbers = part.split(separator: ":").map { Int64($0) }

@@ -73,7 +73,7 @@ extension [UInt8] {
         }
     }
 
-    /// Compares lexicographically, with a prefix first. This is SQLite's order of blobs.
+    /// Whether these bytes sort before `other`, lexicographically. A prefix sorts first. This is SQLite's order of blobs.
     package func precedes(_ other: [UInt8]) -> Bool {
         withUnsafeBytes { left in
             other.withUnsafeBytes { right in
@@ -121,8 +121,8 @@ extension [UInt8] {
         }
     }
 
-    /// Joins a head and `rest` on the stack, then copies them. `init(unsafeUninitializedCapacity:)` would be slower: it looks up the
-    /// array's type on each call.
+    /// Concatenates the bytes that `writeHead` writes and `rest` on the stack, and copies them into the array.
+    /// `init(unsafeUninitializedCapacity:)` would be slower: it looks up the array's type on each call.
     @inline(__always) private init(headCount: Int, _ rest: [UInt8], _ writeHead: (UnsafeMutableRawBufferPointer) -> Void) {
         self = withUnsafeTemporaryAllocation(byteCount: headCount + rest.count, alignment: 8) { bytes in
             writeHead(bytes)

@@ -4,7 +4,7 @@
 /// The cache only records what other reads found, since a read of its own could cost a round trip. It is a class because reads are
 /// non-mutating.
 final class EmptyRangeCache {
-    /// The empty ranges (*gaps*) by collection id. Each has the start and direction of the read that found it.
+    /// The empty ranges (*gaps*), by collection id. Each starts where the read that found it started, and has that read's direction.
     private var gaps: [UInt64: [ElementRange]] = [:]
 
     /// Gaps are tracked only after this many removals. Fewer removed elements are cheap to skip.
@@ -16,7 +16,7 @@ final class EmptyRangeCache {
         return copy
     }
 
-    /// The part of `range` that can hold elements.
+    /// Returns `range` without the parts at its ends that are known to be empty.
     func narrowed(_ range: ElementRange, of collection: UInt64) -> ElementRange {
         var range = range
         for gap in gaps[collection] ?? [] {
@@ -26,7 +26,7 @@ final class EmptyRangeCache {
         return range
     }
 
-    /// Records that `range` is empty before `subkey`. To keep the gaps few, it ignores a range that does not start at a one-byte tag.
+    /// Records that `range` has no element before `subkey`. To keep the cache small, it records only ranges that start at a one-byte tag.
     func recordGap(before subkey: [UInt8], in range: ElementRange, of collection: UInt64) {
         guard Self.start(of: range).count == 1 else { return }
         gaps[collection]?.removeAll { $0.isReversed == range.isReversed && Self.start(of: $0) == Self.start(of: range) }

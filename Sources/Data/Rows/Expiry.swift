@@ -3,15 +3,14 @@ package enum Expiry: Hashable, Sendable {
     case never
     /// Keeps the key's current expiry. If the key is new, it gets none.
     case unchanged
-    /// In milliseconds since 1970, by the log's time.
+    /// The row expires at this log time, in milliseconds since 1970.
     case at(UInt64)
 }
 
-/// Whether a row has expired.
 package func hasExpiryPassed(_ expiresAt: UInt64?, at time: UInt64) -> Bool { expiresAt.map { $0 <= time } ?? false }
 
-/// For a hash with field TTLs, the row's expiry is the earliest of its fields' and its own, so that the leader finds the hash in time. The
-/// hash's `details` then hold the earliest field expiry and the key's own expiry (0 for never).
+/// Converts to and from a row's columns. If a hash has field TTLs, its row holds the earliest expiry of the key and of any field, so that
+/// the leader finds the hash in time. Its `details` then hold the earliest field expiry and the key's own expiry (0 for never).
 extension RowContent {
     /// Returns the value and the expiry to store in the row, given the key's own expiry.
     package func row(expiresAt: UInt64?) -> (value: StringValue, expiresAt: UInt64?) {

@@ -1,7 +1,7 @@
 /// A key's content and expiry time.
 package struct FoundRow: Hashable, Sendable {
     package let content: RowContent
-    /// In milliseconds since 1970.
+    /// When the key expires, in milliseconds since 1970.
     package let expiresAt: UInt64?
 
     package init(content: RowContent, expiresAt: UInt64?) {

@@ -94,7 +94,6 @@ extension Glob.Token {
     }
 }
 
-/// A set of bytes, with one bit for each.
 private struct ByteSet: Hashable {
     private var bitmap = SIMD4<UInt64>()
 

@@ -10,8 +10,8 @@ package struct HashedKey: CheaplyHashed, Sendable {
     private static let seed: UInt64 = hasFixedSeed.load(ordering: .relaxed) ? 1 : .random(in: 0 ... .max)
     private static let hasFixedSeed = Atomic<Bool>(false)
 
-    /// Fixes the seed, so that simulations are repeatable: the hash decides which rows a cache evicts. Has no effect once the process has
-    /// hashed a key.
+    /// Makes the hash seed constant, so that simulations are repeatable: the hash decides which rows a cache evicts. Has no effect once the
+    /// process has hashed a key.
     package static func fixSeed() { hasFixedSeed.store(true, ordering: .relaxed) }
 
     package init(_ bytes: [UInt8]) {

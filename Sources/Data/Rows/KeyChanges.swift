@@ -36,7 +36,6 @@ package struct KeyChange: Hashable, Sendable {
     }
 }
 
-/// An element that has been written or removed.
 package struct ElementChange: Hashable, Sendable {
     package let collection: UInt64
     package let subkey: [UInt8]

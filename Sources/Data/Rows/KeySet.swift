@@ -25,7 +25,7 @@ extension KeySet: ExpressibleByArrayLiteral {
     package init(arrayLiteral keys: Key...) { self.init(keys) }
 }
 
-/// Iterates in no particular order.
+/// The keys are iterated in no particular order.
 extension KeySet: Sequence {
     package struct Iterator: IteratorProtocol {
         fileprivate var base: Set<HashedKey>.Iterator

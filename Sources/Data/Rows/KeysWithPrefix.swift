@@ -1,4 +1,4 @@
-/// Collects the keys that begin with a prefix, as long as one page of a scan can hold them all.
+/// Collects the keys that begin with a prefix, provided that all of them fit in one page of a scan.
 ///
 /// A scan's cursor is a row id, so a search in key order can't be resumed on a second page. The result is therefore all matches, or nil.
 package struct KeysWithPrefix {
@@ -17,7 +17,7 @@ package struct KeysWithPrefix {
         pattern.map { Glob($0).literalPrefix.isEmpty } == false ? countMax : 1000
     }
 
-    /// A row that is added twice counts once.
+    /// Adds a row's key. A row that is added twice counts once.
     package mutating func add(_ row: (id: UInt64, key: Key)) {
         if keysByID.updateValue(row.key, forKey: row.id) == nil { byteCount += row.key.count }
     }

@@ -1,6 +1,6 @@
 /// The elements of one collection, seen through layers of changes over a base. Newer changes hide older ones.
 package struct LayeredElements {
-    /// Newest first.
+    /// The layers of changes, newest first.
     private let layers: [SortedMap]
 
     package init(_ layers: [SortedMap]) { self.layers = layers }

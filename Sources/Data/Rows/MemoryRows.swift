@@ -13,7 +13,7 @@ package struct MemoryRows: Rows, Sendable {
 
     package private(set) var time: UInt64 = 0
 
-    /// Ascending by id.
+    /// The rows, in ascending order of id.
     package private(set) var rows: [Row] = []
     package private(set) var largestID: UInt64 = 0
     package private(set) var others = OtherDatabaseKeyCounts()

@@ -2,16 +2,16 @@ import DecreeHashing
 
 /// A long string, split into copy-on-write pages. Changing a shared string copies only one page and two short arrays.
 package struct PagedString: Sendable {
-    /// The blocks of a string that a later version changed, from which the earlier version can be restored.
+    /// What restores a string from a later version of it: the old contents of the blocks that have changed.
     package struct Undo: Sendable {
         fileprivate let count: Int
         fileprivate var offsets: [Int] = []
-        /// The old bytes of the block at each offset. Only the last block may be short.
+        /// The old bytes of the blocks at `offsets`, concatenated. Only the last block may be short.
         fileprivate var blocks: Bytes = []
 
         package var byteCount: Int { 8 * offsets.count + blocks.count }
 
-        /// Turns the later string into the earlier one.
+        /// Restores the earlier version. `bytes` must hold the later one.
         package func apply(to bytes: inout Bytes) {
             bytes.grow(to: count)
             bytes.removeLast(bytes.count - count)
@@ -25,7 +25,7 @@ package struct PagedString: Sendable {
     /// The page size, a multiple of `blockBytes`.
     private static let pageBytes: Int = 4096
     private static let pagesPerGroup: Int = 64
-    /// The digest is computed per block, so this size is part of the log's format.
+    /// The size of the blocks over which the digest is computed. It is therefore part of the log's format.
     private static let blockBytes: Int = 128
 
     /// The pages, in groups of `pagesPerGroup`. All groups and pages but the last are full.
@@ -51,7 +51,7 @@ package struct PagedString: Sendable {
         return (number * Self.pageBytes, groups[number / Self.pagesPerGroup][number % Self.pagesPerGroup])
     }
 
-    /// Returns what `Checksum.of` would for the whole string.
+    /// Returns the same checksum as `Checksum.of` for the whole string.
     package func checksum(seed: UInt64) -> UInt64 {
         var sum: (state: UInt64, tail: UInt64) = (Checksum.begin(seed: seed), 0)
         for page in groups.joined() { sum = page.withUnsafeBytes { Checksum.words(of: $0, sum.state) } }

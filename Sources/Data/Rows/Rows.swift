@@ -1,5 +1,5 @@
 package typealias Bytes = [UInt8]
-/// A key as it is stored: see `Database`.
+/// A key in its stored form, which includes its database (see `Database`).
 package typealias Key = [UInt8]
 
 /// The maximum number of rows or elements that one page of a scan examines, whatever count the client asks for.
@@ -16,27 +16,27 @@ package protocol ReadableRows {
     var time: UInt64 { get }
     /// Returns the key's string, or nil if the key does not exist. Throws `WrongKind` if the key holds a collection.
     func value(of key: [UInt8]) throws -> [UInt8]?
-    /// Like `value`, but does not copy a paged string. The caller reads at most `byteCount` of its bytes, and only those count against
-    /// budgets.
+    /// Like `value`, but does not copy a long, paged string. `byteCount` is the most bytes that the caller will read. Only those are
+    /// charged to budgets.
     func string(of key: Key, reading byteCount: Int) throws -> StringValue?
     /// The length of the value in bytes; nil if the key does not exist. Throws `WrongKind` if the key has a collection.
     func length(of key: [UInt8]) throws -> Int?
-    /// Nil if the key does not exist.
+    /// Returns the key's metadata, or nil if the key does not exist.
     func state(of key: [UInt8]) throws -> KeyState?
-    /// Combines `state` and `content`, so that a table needs only one lookup. `byteCount` is as for `string`.
+    /// Returns the key's content and expiry in one lookup. `byteCount` is the most bytes of a string that the caller will read.
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow?
     /// The keys of rows with ids above `id`, ascending by id. These may include keys that have expired and are not removed yet.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])]
-    /// Like `keys(after:limit:)`, for one database. A table has an index for this, except for database 0.
+    /// Like `keys(after:limit:)`, for one database. The SQLite table has an index for this, except for database 0.
     func keys(in database: Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)]
     /// The keys of all rows that begin with `prefix`, in any database, ascending by id. Nil if they exceed `limit` or the size that
-    /// `KeysWithPrefix` allows. A table finds them in its index of keys.
+    /// `KeysWithPrefix` allows. The SQLite table uses its key index.
     func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]?
     /// The number of keys, including expired ones that are not removed yet.
     var count: UInt64 { get }
-    /// Like `count`, for each database except database 0.
+    /// The number of keys in each database except database 0. Like `count`, it includes expired keys.
     var others: OtherDatabaseKeyCounts { get }
-    /// The number of keys with TTLs. Staged changes are not included, and rows that can't list their keys return zeros.
+    /// The counts of keys with TTLs, without staged changes. An implementation that can't list its keys returns zeros.
     var ttlCounts: TTLCounts { get }
     /// The largest row id ever assigned. It never decreases, so that ids are the same on every replica.
     var largestID: UInt64 { get }
@@ -46,20 +46,20 @@ package protocol ReadableRows {
     func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]?
     /// The first elements of the range, at most `limit`.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
-    /// Announces a read of at least `elementCount` elements. Throws `TooMuchWork` up front if the read would be abandoned halfway.
+    /// Checks that the work limit allows reading `elementCount` elements, so that a long read fails before it starts instead of halfway.
     func announceRead(elementCount: UInt64) throws(TooMuchWork)
     /// Passes each element of the range to `body` without copying it, until `body` returns false. `body` must not read the rows. Returns
     /// false, without calling `body`, if these rows do not support this. The caller then uses `elements`.
     func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool
-    /// Returns the first element of a range in a sorted set's rank index. A table caches these lookups, since every write repeats them.
+    /// Returns the first element of a range in a sorted set's rank index. The SQLite table caches these lookups: every write repeats them.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element?
-    /// Whether a `WorkLimit` may be counting the calls to these rows. If so, a write must not optimize any call away: the count decides
-    /// where its steps end, which must be the same on every replica.
+    /// Whether a `WorkLimit` may be counting the calls to these rows. If so, a write must not skip any call as an optimization: the count
+    /// decides where the write's steps end, and that must be the same on every replica.
     var isWorkCounted: Bool { get }
     /// The id that the next new collection gets.
     var nextCollectionID: UInt64 { get }
-    /// Returns false only if none of these keys has had a row with an id above `id`. The result may differ between replicas, so writes must
-    /// not call this.
+    /// Whether any of these keys may have been created since row `id` was. False is certain; true may be wrong. Replicas may answer
+    /// differently, so writes must not call this.
     func mayHaveCreated(_ keys: [Key], after id: UInt64) -> Bool
 }
 
@@ -71,7 +71,7 @@ package protocol Rows: ReadableRows {
     /// If the key exists, replaces its value, expiry and modified slot; the row keeps its id and created slot. Otherwise inserts a row with
     /// the id `largestID + 1`.
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws
-    /// Writes a value that `string` returned, changed or not, without flattening its pages.
+    /// Writes a `StringValue`. A paged string keeps its pages, instead of being copied into one array.
     mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws
     /// Removes the key, and returns whether it existed. A collection's elements are removed too, at a cost that does not grow with their
     /// number.
@@ -80,7 +80,7 @@ package protocol Rows: ReadableRows {
     mutating func removeAll()
     /// Removes the rows of one database. Without `usesIndex` it scans the keys of all databases, which counts as work.
     mutating func removeAll(in database: Database, usesIndex: Bool) throws
-    /// Makes the flushed rows count as absent. Replaces the set from the previous call.
+    /// Makes the rows in `flushed` count as absent. Each call replaces the previous call's rows.
     mutating func hide(_ flushed: FlushedRows)
 
     /// Writes a collection's row, like the `put` for strings. If the key exists, it must already hold this collection.
@@ -89,12 +89,12 @@ package protocol Rows: ReadableRows {
     mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws
     /// Removes a collection's row but keeps its elements, so that another key can take them over.
     mutating func release(_ key: [UInt8]) throws
-    /// Removes the elements of a collection whose row has been released.
+    /// Removes the elements of a collection whose row `release` has removed.
     mutating func removeElements(of collection: Collection)
     /// Reserves the id for a collection whose key is written later.
     mutating func reserveCollectionID() -> UInt64
-    /// Records that a write removed expired fields, or a key whose expiry it set in the past. A table counts removed expired rows by
-    /// itself.
+    /// Counts the expired fields that a write removed, or a key that it removed by setting a past expiry. The table itself counts the
+    /// expired rows that it removes.
     mutating func note(expired: ExpiredCounts)
     /// Whether a tool is replaying a log on these rows, and wants to inspect them before each write.
     var isTraced: Bool { get }
@@ -209,7 +209,6 @@ extension ReadableRows {
     }
 }
 
-/// What the row of a key holds.
 package enum RowContent: Hashable, Sendable {
     case string(StringValue)
     case collection(Collection)
@@ -222,9 +221,9 @@ package enum RowContent: Hashable, Sendable {
 package struct KeyState: Hashable, Sendable {
     /// The slot of the last command that wrote the key.
     package let modifiedSlot: UInt64
-    /// In milliseconds since 1970; nil if the key does not expire.
+    /// When the key expires, in milliseconds since 1970; nil for never.
     package let expiresAt: UInt64?
-    /// Nil for a string.
+    /// The type of the key's collection; nil if the key holds a string.
     package let kind: Collection.Kind?
 
     package init(modifiedSlot: UInt64, expiresAt: UInt64?, kind: Collection.Kind? = nil) {

@@ -1,4 +1,3 @@
-/// The score of a member of a sorted set.
 package struct Score: Hashable, Sendable {
     package let number: Double
 

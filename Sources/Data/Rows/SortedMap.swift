@@ -2,7 +2,7 @@
 ///
 /// It is not generic: other modules call it for each element, and would call a generic one unspecialized.
 package struct SortedMap: Sendable {
-    /// Nil is a tombstone, which marks a deleted element.
+    /// An element's value. Nil is a tombstone, which marks a deleted element.
     package typealias Value = [UInt8]?
     package typealias Entry = (key: [UInt8], value: Value)
 
@@ -48,7 +48,7 @@ package struct SortedMap: Sendable {
         mutating func removeRest(from offset: Int) -> Block {
             let restPrefixes = Array(sortPrefixes[offset...])
             sortPrefixes.removeLast(restPrefixes.count)
-            // Move the entries. Copying would retain each key and value, and few of those are in the CPU cache.
+            // Move the entries instead of copying them. A copy would retain each key and value, and most of those are not in the CPU cache.
             var rest: [Entry] = []
             rest.reserveCapacity(restPrefixes.count)
             while entries.count > offset { rest.append(entries.removeLast()) }
@@ -61,7 +61,6 @@ package struct SortedMap: Sendable {
     /// The `sortPrefix` of each block's last key. The last block needs none, so a small map allocates nothing here.
     private var lastSortPrefixes: [UInt64] = []
     package private(set) var count = 0
-    /// The number of tombstones.
     package private(set) var tombstoneCount: Int = 0
     /// The total size of all keys and values.
     package private(set) var byteCount: Int = 0
@@ -152,7 +151,7 @@ package struct SortedMap: Sendable {
         return offset < blocks[block].sortPrefixes.count ? Position(block: block, offset: offset) : Position(block: block + 1, offset: 0)
     }
 
-    /// Binary search. `isBelow` breaks ties between equal numbers.
+    /// Returns the first index whose number is not below `number`, by binary search. For an equal number, `isBelow` decides.
     private static func firstIndex(in numbers: [UInt64], notBelow number: UInt64, isBelow: (Int) -> Bool) -> Int {
         var low = 0
         var high = numbers.count
@@ -224,7 +223,6 @@ package struct SortedMap: Sendable {
         return found
     }
 
-    /// All entries, in key order.
     package var entries: Entries { Entries(map: self) }
 
     package struct Entries: Sequence, IteratorProtocol {

@@ -1,9 +1,9 @@
-/// The changes of a `StagedRows`, without its base. Drop the base before committing: while it still shares the table's in-memory state, the
-/// first write to the table would copy all of that state.
+/// The changes of a `StagedRows`, without the base rows under them. Release the base before committing: it shares the table's in-memory
+/// state, so the first write to the table would copy all of that state.
 package struct StagedChanges: Sendable {
     struct Change {
         let key: Key
-        /// Nil if the key does not exist any more.
+        /// The key's new row; nil if the key was removed.
         var row: (content: RowContent, state: KeyState)?
         /// Whether the key's old row must be removed, even if the key is written again.
         var removesOldRow: Bool
@@ -12,7 +12,7 @@ package struct StagedChanges: Sendable {
     /// New collections get temporary ids from this one up. `commit` assigns their real ids.
     static let firstTemporaryID: UInt64 = 1 << 62
 
-    /// Ordered by each key's first change, so that every replica commits the changes in the same order.
+    /// The changed rows, ordered by each key's first change, so that every replica commits them in the same order.
     private(set) var rows: [Change] = []
     private var keyIndex = KeyListIndex()
     var elements: [UInt64: SortedMap] = [:]
@@ -40,7 +40,8 @@ package struct StagedChanges: Sendable {
         if !expired.isEmpty { table.note(expired: expired) }
         for change in rows {
             if change.removesOldRow {
-                // Remove only the row of a collection: after a rename, its elements belong to another key. They are removed separately.
+                // For a collection, remove only the key's row, since a rename may have given its elements to another key.
+                // `removedCollections` covers the elements.
                 if try table.state(of: change.key)?.kind == nil { _ = try table.remove(change.key) } else { try table.release(change.key) }
             }
             if let row = change.row { try write(row, at: change.key, to: &table, slot) }

@@ -14,7 +14,7 @@ package struct StagedRows: Rows {
     private var gaps: EmptyRangeCache?
     private var removalCount: Int = 0
 
-    /// `time` is the time that commands see. It may be earlier than the base's, provided that nothing they read expired in between.
+    /// `time` is the time that commands see. It may be earlier than the base's time, provided that no key they read expired in between.
     package init(over base: any ReadableRows, at time: UInt64? = nil, limit: WorkLimit? = nil) {
         self.base = base
         self.limit = limit
@@ -23,7 +23,6 @@ package struct StagedRows: Rows {
 
     /// The time that commands see. It is mutable, since a cross-shard command uses the time of each key's shard.
     package var time: UInt64
-    /// Whether all rows of `base` are removed.
     package var isCleared: Bool { changes.isCleared }
     package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedKeyCount) }
     package var others: OtherDatabaseKeyCounts { isCleared ? addedOtherDatabaseCounts : base.others + addedOtherDatabaseCounts }
@@ -31,10 +30,10 @@ package struct StagedRows: Rows {
     package var largestID: UInt64 { base.largestID }
     package var isWorkCounted: Bool { limit != nil || base.isWorkCounted }
 
-    /// Does nothing: the whole transaction runs at one time.
+    /// Does nothing: all commands of a transaction see the same time.
     package mutating func advance(to time: UInt64) {}
     package mutating func clearTime() {}
-    /// Does nothing: the steps of a flush are never staged.
+    /// Does nothing, since a flush that runs in steps never runs on staged rows.
     package mutating func hide(_ flushed: FlushedRows) {}
 
     package mutating func note(expired: ExpiredCounts) { changes.expired.add(expired) }
@@ -81,7 +80,7 @@ package struct StagedRows: Rows {
 
     package mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
         if let limit {
-            // A string's growth counts as work too: setting one bit may add megabytes.
+            // Charge for the string's growth too: setting one bit may add megabytes.
             let keptBytes = try limit.chargesWholeStrings || state(of: key)?.kind != nil ? 0 : length(of: key) ?? 0
             try limit.spend(Work.write + Work.ofBytes(max(value.count - keptBytes, 0)))
             if limit.chargesLoadedBytes, !isChanged(key) { try limit.spend(Work.ofLoadedBytes(keptBytes)) }
@@ -219,7 +218,8 @@ extension StagedRows {
         changes.elements[collection, default: SortedMap()].update(nil, for: subkey)
         copyGapsIfShared()
         removalCount += 1
-        // Don't cache gaps over a staged base: it may count each read as work, and skipping reads would make the count differ by release.
+        // Don't cache empty ranges if the base is staged too. The base may count each read as work, and that count must be the same in
+        // every release.
         if removalCount == EmptyRangeCache.removalsMin, type(of: base) != StagedRows.self { gaps = EmptyRangeCache() }
     }
 

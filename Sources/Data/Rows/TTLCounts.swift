@@ -1,4 +1,3 @@
-/// The TTLs of one row.
 package struct RowTTL: Hashable, Sendable {
     /// When the key itself expires. Nil if only its fields have TTLs.
     package let keyExpiresAt: UInt64?
@@ -27,9 +26,7 @@ package struct RowTTL: Hashable, Sendable {
 package struct TTLCounts: Hashable, Sendable {
     package struct Entry: Hashable, Sendable {
         package fileprivate(set) var keyCount: Int64 = 0
-        /// The sum of these keys' expiry times.
         fileprivate var expiryTimeSum: Int128 = 0
-        /// The number of hashes in which a field has a TTL.
         package fileprivate(set) var fieldTTLHashCount: Int64 = 0
 
         /// The average remaining TTL in milliseconds, or 0 if there are no keys.
@@ -40,7 +37,7 @@ package struct TTLCounts: Hashable, Sendable {
 
     private static let zeros: [Entry] = Array(repeating: Entry(), count: Database.count)
 
-    /// Indexed by database number.
+    /// The counts of each database, indexed by its number.
     private var entries: [Entry] = TTLCounts.zeros
 
     package init() {}
@@ -72,7 +69,7 @@ extension TTLCounts: CustomStringConvertible {
             separator: " ")
     }
 
-    /// Nil if the text is not of this form.
+    /// Parses the text form. Returns nil if it is malformed.
     package init?(_ text: String) {
         for part in text.split(separator: " ") {
             let numbers = part.split(separator: ":")

@@ -6,13 +6,13 @@ package enum Work {
     package static let bytesPerUnit: Int = 512
 
     package static func ofBytes(_ byteCount: Int) -> Int { byteCount / bytesPerUnit }
-    /// The cost of loading a stored string into the table's batch, to change its TTL or a part of it. Charging this bounds a batch's size,
-    /// since a batch can't end within an entry. The rate is low, so that a command on one or two long strings fits in one step.
+    /// The cost of loading a stored string into the table's write batch, to change its TTL or a part of it. This charge limits the batch's
+    /// size, since a batch can end only between entries. The rate is low, so that a command on one or two long strings fits in one step.
     package static func ofLoadedBytes(_ byteCount: Int) -> Int { byteCount / (8 * bytesPerUnit) }
     package static func ofReading(_ element: Element) -> Int { 1 + ofBytes(element.subkey.count + element.value.count) }
 }
 
-/// Thrown by rows whose `WorkLimit` is used up.
+/// Thrown by a call on rows whose `WorkLimit` is used up.
 package struct TooMuchWork: Error {
     package init() {}
 }
@@ -20,9 +20,9 @@ package struct TooMuchWork: Error {
 /// A budget of `Work` units. It is a class because reads are non-mutating, but have to spend from it.
 package final class WorkLimit {
     package var workLeft: Int
-    /// Whether a command that uses a part of a string is charged for all of it, as it is below feature level 4.
+    /// Whether a command that uses only a part of a string is charged for the whole string. True below feature level 4.
     let chargesWholeStrings: Bool
-    /// Whether the first change of each string is also charged `Work.ofLoadedBytes`, as it is from feature level 7 on.
+    /// Whether the first change to each string also costs `Work.ofLoadedBytes`. True from feature level 7 on.
     let chargesLoadedBytes: Bool
 
     package init(_ workLeft: Int, chargesWholeStrings: Bool = true, chargesLoadedBytes: Bool = false) {

@@ -13,7 +13,7 @@ final class FetchedRows {
     /// The elements of the collections that were prefetched in full.
     private var elementsByCollectionID: [UInt64: [Element]] = [:]
     private(set) var timeSpentFetching: TimeAmount = .zero
-    /// Whether the run was told that a key is absent although the key was never fetched. The run's result is then discarded.
+    /// Whether a key that was never fetched has been reported as absent. If so, the run's result is discarded.
     private(set) var isDryRun: Bool = false
 
     init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, thread: any ScriptThread) {
@@ -37,8 +37,8 @@ final class FetchedRows {
         }
     }
 
-    /// Fetches the command's keys in one batch, and returns the time at its first key's shard. The shards' clocks may differ, and a TTL
-    /// must run by the clock of its key's shard.
+    /// Fetches the command's keys in one batch, and returns the current time of its first key's shard. The shards' clocks may differ, and a
+    /// TTL must be measured by the clock of its key's shard.
     func time(for command: Command) throws -> UInt64? {
         let keys = command.usedKeys
         try fetch(keys)

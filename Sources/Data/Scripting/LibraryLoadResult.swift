@@ -5,7 +5,6 @@ import DecreeRESPWriter
 package import DecreeShardState
 import NIOCore
 
-/// The result of loading a function library's source.
 package enum LibraryLoadResult: Sendable {
     case library(FunctionLibrary)
     /// The error, encoded in RESP.

@@ -12,7 +12,7 @@ final class ProcedureReadSet: ReadableRows {
     private var index = KeyListIndex()
     /// The databases that a flush has emptied. A nil element means all databases.
     private var flushedDatabases: Set<Database?> = []
-    /// The keys that a trial run looked up but that were not loaded. Nil outside a trial run.
+    /// The keys that the current trial run (see `prefetchPatternKeys`) needed but found not loaded. Nil outside a trial run.
     private var keysMissedInTrialRun: [Key]?
 
     /// The most keys to load in one request, so that a single read does not keep a shard's table busy for long.
@@ -57,7 +57,7 @@ final class ProcedureReadSet: ReadableRows {
         }
     }
 
-    /// Empties a database by hiding its rows, since the staged rows can't list its keys. Nil means all databases.
+    /// Empties a database, or all of them if `database` is nil. Its rows are only hidden, since staged rows can't list its keys.
     func flush(_ database: Database?, on staged: inout StagedRows) throws {
         for (key, _) in staged.changedRows where database ?? Database(of: key) == Database(of: key) { _ = try staged.remove(key) }
         flushedDatabases.insert(database)

@@ -12,12 +12,12 @@ package struct ProcedureReply {
 
     /// The Pub/Sub messages to publish once the procedure's writes are durable.
     package internal(set) var publications: [Publication] = []
-    /// For each publication of a transaction, the index of the request that made it. Empty below feature level 6.
+    /// For each message in `publications`, the index of the transaction's request that published it. Empty below feature level 6.
     package internal(set) var publishingRequestIndexes: [Int] = []
     package internal(set) var reads: TrackedReads?
-    /// Whether the procedure ran within its step budget and wrote nothing, so it could have been sent as a read.
+    /// Whether the procedure wrote nothing and stayed within its step budget, so that it could have been sent as a read-only query.
     package internal(set) var couldBeRead = false
-    /// The `MONITOR` lines for the commands of its scripts. Each ends with a line feed.
+    /// The `MONITOR` lines for the commands that the procedure's scripts called. Each ends with a line feed.
     package internal(set) var calls: Bytes = []
     package internal(set) var reply: [UInt8] = []
 }
@@ -29,7 +29,8 @@ extension ProcedureReply: ByteForm {
         case message, shardedMessage
         /// The keys that were read: the tracker as a u64, then a list of keys. Written from feature level 3 on.
         case reads
-        /// Written only if `Procedure.notes` requests them. Their payloads are, in order: none, a list of varints, and counted bytes.
+        /// The notes for the properties of the same names, written only if `Procedure.notes` requests them. Their payloads are, in order:
+        /// none, a list of varints, and length-prefixed bytes.
         case couldBeRead, publishingRequestIndexes, calls
     }
 

@@ -37,7 +37,6 @@ final class ProcedureRun {
     private var keysAddedBeforeFlush: [Database: Int64] = [:]
     private var areRowsUnavailable = false
 
-    /// Whether the running script is read-only.
     private var isReadOnly = false
     /// The database that the transaction or script has selected.
     private var database = Database.first
@@ -45,28 +44,27 @@ final class ProcedureRun {
     private let startedAt: NIODeadline
     private var chargedSteps: Int = 0
     private var scanPageSizer = ScanPageSizer()
-    /// How long the procedure had been running when it was first seen to be a dry run (`FetchedRows.isDryRun`).
+    /// The run's elapsed time when it was first found to be a dry run (`FetchedRows.isDryRun`).
     private var elapsedAtDryRunStart: TimeAmount?
-    /// The node's count of `SCRIPT KILL` calls when this run was submitted. Any later call ends the run, even while it waits for a thread.
+    /// The node's number of `SCRIPT KILL` calls when this run was submitted. Any later call ends the run, even while it waits for a thread.
     private let killCount: Int
-    /// Why the procedure was aborted, if it was.
     private var stopReason: String?
-    /// Whether the procedure tried to use a key of another shard.
     private var needsOtherShard: Bool = false
 
-    /// The assumed maximum size of a row in the read set, without its key. A collection's row is the longest.
+    /// The assumed maximum size of one row in the read set, without its key. Collections have the longest rows there.
     private static let expectedRowBytesMax: Int = 512
     /// Limits the `MONITOR` output of one procedure, because that output is stored in the log with the reply.
     private static let monitorBytesMax = 64 << 10
     // The steps charged for each request. A step is about one Lua instruction.
     private static let stepsPerRequest: Int = 300
-    /// The steps charged for a read whose work may be superlinear in its rows. This exceeds a script's budget on the event loop.
+    /// The steps charged for a read whose cost may grow faster than the rows it reads. It exceeds a script's budget on the event loop.
     private static let costlyReadSteps: Int = 6000
     private static let inputBytesPerStep: Int = 16
-    /// The bounds on the assumed duration of a step. Elapsed time is converted to steps and charged too, since step counts understate some
-    /// costs. A step is taken to last one clock read, so that a slowdown by an emulator or a profiler does not use up the budget.
+    /// The bounds on the assumed duration of a Lua step. Elapsed time is converted to steps and charged too, since step counts understate
+    /// some costs. A step is assumed to take as long as a clock read, so that a slowdown by an emulator or a profiler does not use up the
+    /// budget.
     private static let nanosecondsPerStep: ClosedRange<Int64> = 25...2500
-    /// The time limit of a dry run, in which unfetched keys are reported as absent. A wrongly absent key may make a script loop for ever.
+    /// The time limit of a dry run, which treats keys that were not fetched as absent. That wrong answer may make a script loop for ever.
     private static let dryRunTimeMax: TimeAmount = .milliseconds(250)
 
     init(
@@ -116,7 +114,8 @@ final class ProcedureRun {
         } else {
             guard tryChargeSteps(0, after: elapsed) else { return nil }
         }
-        // If the script itself returned the internal "needs another shard" error, change a byte, or the client's node would rerun it.
+        // A script could itself return the internal "needs another shard" error. Change one byte of it, or the client's node would rerun
+        // the script.
         if reply == Procedure.needsOtherShardReply { reply[reply.count - 3] = UInt8(ascii: ".") }
         return result(answering: reply)
     }
@@ -149,7 +148,7 @@ final class ProcedureRun {
         return CrossShardResult(outcome: .value(effects.reply), writes: writes)
     }
 
-    /// Charges steps to the budget. Returns false if the rows refuse further work.
+    /// Charges Lua steps to the run's budget, if it has one. Returns false if the budget is used up.
     private func tryChargeSteps(_ steps: Int, after elapsed: TimeAmount) -> Bool {
         let due = stepsToCharge(steps, after: elapsed)
         chargedSteps += due
@@ -209,7 +208,8 @@ final class ProcedureRun {
             try enforceMemoryLimit(effectByteCount)
             let publication = try Publication(request: arguments, isSharded: isSharded)
             answer.publications.append(publication)
-            // A node-specific count is safe here: only the script's effects are logged, so no other replica recomputes the count.
+            // This node's own subscriber count is safe to return: only the script's effects are logged, so no other replica recomputes the
+            // count.
             return .integer(Int64(engine.commands.receiverCount(of: publication)))
         }
     }
@@ -233,7 +233,7 @@ final class ProcedureRun {
     }
 
     /// Removes absent keys from a `DEL`, because a long log entry slows every replica down. Job queues delete several keys per job, most of
-    /// which do not exist. This is safe, since the read set already checks that those keys are still absent.
+    /// which do not exist. This is safe: when the entry is applied, the read set verifies that those keys are still absent.
     private func withoutAbsentKeys(_ write: AnyWrite) throws(RequestError) -> AnyWrite {
         guard source.view != nil, let deletion = write.operation as? DeleteKeys else { return write }
         try prepareKeyAccess(.mutation(.write(write)))
@@ -254,14 +254,15 @@ final class ProcedureRun {
         try enforceMemoryLimit(effectByteCount + byteCount)
         var staged = write
         if write.isFlush, let database = (write.operation as? Flush)?.database {
-            // The staged rows can't list a database's keys, so stage a `FLUSHALL` if the other databases are empty. Not in a cross-shard
-            // run: there the staged rows become the effects, so they must keep the deletions in other databases.
+            // Staged rows can't list one database's keys. So if all other databases are empty, stage a `FLUSHALL` instead. A cross-shard
+            // run can't do that: its effects are derived from the staged rows, which would lose its deletions in other databases.
             guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else {
                 return try flushOneDatabase(database)
             }
             staged = Flush(database: nil).erased
         }
-        // A cross-shard run can use the newest rules: it logs rows instead of commands, and each shard keeps what its feature level allows.
+        // A cross-shard run can use the newest rules, since it logs rows instead of commands. Each shard then stores what its feature level
+        // supports.
         let rules = keys == nil ? .newest : EntryRules(level: source.featureLevel)
         let outcome = try withRowAccess { try engine.interpreter.perform(staged, slot: 0, on: &rows, rules: rules, budget: budget) }
         if write.isFlush {
@@ -270,7 +271,7 @@ final class ProcedureRun {
         }
         if case .failed = outcome { return outcome }
         try enforceMemoryLimit(outcome.byteCount)
-        // A conditional write that was not applied has only read its key. Do not log it, or it would be recorded as the key's last write.
+        // Do not log a conditional write whose condition failed. It has only read its key, but would be recorded as the key's last write.
         if case .set(isApplied: false, previous: _) = outcome { return outcome }
         if writes.isEmpty { writes.reserveCapacity(8) }
         writes.append(command)
@@ -286,8 +287,8 @@ final class ProcedureRun {
         return RequestError(hasEffects ? "ERR \(failure.codeAndText.text)" : failure.errorText)
     }
 
-    /// Runs `FLUSHDB` while other databases keep their keys. Only a cross-shard run may do this, since its locks make later scripts wait.
-    /// In a single shard, the leader would run later scripts on the staged rows, where the flushed keys would still be visible.
+    /// Runs `FLUSHDB` while other databases still have keys. Only a cross-shard run may do this, since its locks make later scripts wait. A
+    /// single-shard run takes no locks: the leader would run later scripts on staged rows in which the flushed keys are still visible.
     private func flushOneDatabase(_ database: Database) throws(RequestError) -> Outcome {
         guard keys == nil else {
             throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
@@ -298,8 +299,8 @@ final class ProcedureRun {
         return .done
     }
 
-    /// Executes a computed write, and logs the simple writes that it results in, so that an entry's size bounds the time to apply it. A
-    /// short `PFADD` is logged unchanged instead, since its result takes up to 12 KiB.
+    /// Executes a `ComputedWrite`, and logs the simple writes that store its result, so that an entry's size bounds the time to apply it. A
+    /// short `PFADD` is logged itself instead, since its result takes up to 12 KiB.
     private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome {
         let (result, effects): (Outcome, [any WriteOperation]) = try withRowAccess {
             do { return try write.effects(on: rows, in: engine.interpreter.context(now: time)) } catch is WrongKind {
@@ -362,7 +363,7 @@ final class ProcedureRun {
         return try withRowAccess { try source.answer(query) }
     }
 
-    /// How many keys each database has.
+    /// Returns the number of keys in each database.
     private func sizes() throws(RequestError) -> [Database: Int64] {
         guard case .integers(let stored) = try answerFromTable(.databaseSizes) else { throw .notAllowed }
         var sizes: [Database: Int64] = [:]
@@ -385,7 +386,7 @@ final class ProcedureRun {
         return (next, try withRowAccess { try listed.page(stored, isLast: next == 0, in: rows, over: readSet) })
     }
 
-    /// Returns the keys that match `pattern`. It stops after the page on which their number reaches `enough`.
+    /// Returns the keys that match `pattern`. It stops early, at the end of a page, once it has at least `enough` keys.
     private func allKeys(_ pattern: [UInt8]?, in database: Database, enough: Int = .max) throws(RequestError) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         var next: UInt64 = 0
@@ -399,7 +400,8 @@ final class ProcedureRun {
         return keys
     }
 
-    /// Returns a random key from the table. If this run deleted that key, or the table has none, it picks one of the first remaining keys.
+    /// Returns a random key of the table. If the table has none, or this run has deleted the chosen key, it picks among the first keys that
+    /// a scan finds.
     private func randomKey(seed: UInt64, in database: Database) throws(RequestError) -> [UInt8]? {
         if case .value(let name?) = try answerFromTable(.randomKey(seed: seed, in: database)),
             try withRowAccess({ try rows.state(of: database.stored(name)) }) != nil
@@ -495,7 +497,7 @@ extension ProcedureRun: ScriptCallbacks {
         guard !isReadOnly || !flags.contains(.write) && !publishes else {
             throw RequestError("ERR Write commands are not allowed from read-only scripts.")
         }
-        // A script can catch the error and retry without end, so only its first denial is logged.
+        // Log only the script's first ACL denial, since a script can catch the error and retry endlessly.
         if let denial = denial(of: arguments, logs: !hasHadACLDenial && !source.isDryRun) {
             hasHadACLDenial = true
             throw denial
@@ -533,6 +535,6 @@ extension ProcedureRun: ScriptCallbacks {
 
 extension RequestError {
     fileprivate static let notAllowed = RequestError("ERR This Redis command is not allowed from script")
-    /// The run is discarded after this error, so no client sees it.
+    /// The error for rows that can't be read. No client sees it, since the run is then discarded.
     fileprivate static let unavailable = RequestError("UNAVAILABLE the rows can't be read now")
 }

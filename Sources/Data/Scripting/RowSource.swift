@@ -7,7 +7,7 @@ import DecreeShardState
 enum RowSource {
     /// The procedure runs on the thread that owns the rows, within a budget of steps.
     case budgeted(BudgetedRows)
-    /// The procedure has its own thread at the leader, and only time limits it.
+    /// The procedure runs on a dedicated thread at the leader, on a view of the table. It has a timeout instead of a step budget.
     case view(ScriptTableView)
     /// The procedure runs at the client's node, on the rows of several shards.
     case fetched(FetchedRows)
@@ -25,7 +25,7 @@ enum RowSource {
         }
     }
 
-    /// Returns the key's row, which may have expired. A run across shards has to fetch the key first.
+    /// Returns the key's row, which may have expired. A cross-shard run must have fetched the key before.
     func row(of key: Key) throws -> FoundRow? {
         switch self {
         case .budgeted(let rows): try rows.row(of: key)
@@ -50,7 +50,7 @@ enum RowSource {
         }
     }
 
-    /// Answers a query about all keys, function libraries or watched keys.
+    /// Answers a query about the whole keyspace, function libraries or watched keys.
     func answer(_ query: Query) throws -> Outcome {
         switch self {
         case .budgeted(let rows): try rows.answer(query)
@@ -68,5 +68,5 @@ enum RowSource {
     }
 }
 
-/// Thrown when the rows can't be read now. The owner of the rows knows the cause.
+/// Thrown when the rows can't be read now. It carries no cause, since whoever provides the rows already knows that.
 struct RowsUnavailable: Error {}

@@ -1,9 +1,9 @@
-/// Grows the page size while a script continues one `SCAN`. Each page depends on the previous one, and costs a round trip to the table or
-/// to another node. `COUNT` is only a hint, as in Redis.
+/// Enlarges the pages while a script keeps continuing the same `SCAN`. Pages can't be fetched in parallel, and each costs a round trip to
+/// the table or to another node. This is allowed because `COUNT` is only a hint, as in Redis.
 struct ScanPageSizer {
     /// How many pages keep the requested size before the size starts to double.
     private static let pagesBeforeGrowth: Int = 8
-    /// The largest page while few keys match. Scripts pass a page to Lua's `unpack`, which takes fewer than 8,000 values.
+    /// The maximum page size while few keys match. Scripts pass a page to Lua's `unpack`, which takes fewer than 8,000 values.
     private static let sparseMatchPageSizeMax: Int = 4096
     private static let denseMatchPageSizeMax: Int = 512
 

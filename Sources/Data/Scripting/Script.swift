@@ -1,6 +1,6 @@
 package import DecreeRESP
 
-/// The source of a script.
+/// A script's source, with its `#!` line parsed.
 package struct Script {
     /// The source as passed to Lua. A `#!` line is emptied but keeps its line feed, so that line numbers stay correct.
     let body: [UInt8]

@@ -15,7 +15,7 @@ package protocol ScriptCommandLookup: AnyObject, Sendable {
     func reply(to arguments: Arguments) -> Reply
     /// Formats a script's command as a line of `MONITOR` output, without the timestamp.
     func monitorLine(of arguments: Arguments, in database: Database) -> String
-    /// How many subscribers would get the message now.
+    /// Returns how many subscribers would receive the message now.
     func receiverCount(of publication: Publication) -> Int
 }
 

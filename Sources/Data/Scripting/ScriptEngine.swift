@@ -20,7 +20,7 @@ package final class ScriptEngine: Sendable {
     let interpreter: Interpreter
     let keysCommandResultsMax: Int
     package let shardCount: Atomic<Int>
-    /// A script that runs longer is aborted, unless the data that it read has raised the limit (`ScriptTimeLimit`).
+    /// The time limit of a script. `ScriptTimeLimit` extends it for a script that reads much data.
     let timeMax: TimeSpan
     /// The memory limit for a script's variables, in bytes. A script that needs more is aborted.
     let memoryBytesMax: Int = 64 << 20
@@ -31,7 +31,6 @@ package final class ScriptEngine: Sendable {
     private let idleMachines = Mutex<[LockedScriptMachine]>([])
     private let commandLookup: Mutex<any ScriptCommandLookup>
     fileprivate let runningScriptCount = Atomic(0)
-    /// The number of `SCRIPT KILL` calls so far.
     let killCount = Atomic(0)
 
     package init(
@@ -101,10 +100,10 @@ package final class ScriptEngine: Sendable {
         }
     }
 
-    /// Returns the port that runs one event loop's cross-shard commands.
+    /// Returns the runner for one event loop's cross-shard commands.
     package func crossShardPort(on eventLoop: any EventLoop) -> any CrossShardPort { CrossShardThreadPool(self, on: eventLoop) }
 
-    /// Returns the port that runs one shard's procedures.
+    /// Returns the runner for one shard's procedures.
     package func port(for keys: [KeyRange], on eventLoop: any EventLoop) -> any ProcedurePort {
         ShardScriptRunner(engine: self, keys: keys, thread: makeThread(), eventLoop: eventLoop)
     }
@@ -155,7 +154,7 @@ private final class ShardScriptRunner: ProcedurePort, BudgetedProcedurePort {
         engine.runningScriptCount.add(1, ordering: .relaxed)
         let result = thread.submit(for: eventLoop) { [engine, keys = keys.withLock { $0 }] in
             defer {
-                // Close the view on this thread. Freeing its copy of the table's unwritten changes could hold up the event loop.
+                // Close the view on this thread. Closing frees its copy of the table's unwritten changes, which could stall the event loop.
                 view.close()
                 engine.runningScriptCount.subtract(1, ordering: .relaxed)
             }

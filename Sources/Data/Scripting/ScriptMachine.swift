@@ -12,9 +12,7 @@ enum CallPermission: Int32 {
     case wrongArguments = -2
 }
 
-/// The callbacks that a running script uses.
 protocol ScriptCallbacks: AnyObject {
-    /// Carries out `redis.call`.
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply
     /// Checks whether the ACLs allow the script's user to send this command, without executing it.
     func mayCall(_ arguments: Arguments) -> CallPermission

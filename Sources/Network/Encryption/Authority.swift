@@ -5,7 +5,7 @@ import SwiftASN1
 import Synchronization
 import X509
 
-/// The trusted certificates in `authority.pem`. Each counts as a root, even if another authority issued it.
+/// The trusted CA certificates in `authority.pem`. Each is treated as a root, even if another CA issued it.
 package struct Authority: Sendable {
     /// The signature algorithms allowed in a handshake. NIOSSL's default list lacks Ed25519 and P-521.
     private static let handshakeSignatures: [NIOSSL.SignatureAlgorithm] = [
@@ -17,12 +17,12 @@ package struct Authority: Sendable {
         .sha384WithRSAEncryption, .sha512WithRSAEncryption,
     ]
 
-    /// Caches the last parsed authority. A tool loads its authorities for each connection, and a system has more than a hundred.
+    /// Caches the last parsed `Authority`. Tools load theirs for each connection, and a system trusts over a hundred CAs.
     private static let last = Mutex<Authority?>(nil)
 
     private let certificates: [NIOSSLCertificate]
     let roots: [Certificate]
-    /// Whether chains must be verified here, because a root is not self-signed. NIOSSL follows a chain only to a self-signed certificate.
+    /// Whether this type must verify chains itself, because a root is not self-signed. NIOSSL requires a self-signed root.
     let needsCustomVerification: Bool
 
     package init(_ certificates: [NIOSSLCertificate]) {
@@ -46,7 +46,7 @@ package struct Authority: Sendable {
         }
     }
 
-    /// Verifies a chain. `accepts` gets the names in the leaf certificate, or the failure, on the event loop.
+    /// Verifies a certificate chain. `accepts` is called on the event loop, with the leaf certificate's names or with the failure.
     func verify(
         _ chain: [NIOSSLCertificate], _ promise: EventLoopPromise<NIOSSLVerificationResult>,
         _ accepts: @escaping @Sendable (Result<[String], EncryptionProblem>) -> Bool
@@ -83,7 +83,7 @@ package struct Authority: Sendable {
         }
     }
 
-    /// The chain of issuers above the leaf certificate, nearest first. Of two with the same name, the one that expires later is used.
+    /// Returns the issuers above the leaf certificate, nearest first. If two have the same name, the one that expires later is used.
     func issuers(of chain: [Certificate]) -> [Certificate] {
         guard let leaf = chain.first else { return [] }
         let path: UnfoldFirstSequence<Certificate> = sequence(first: leaf) { last in

@@ -3,6 +3,6 @@ package import Foundation
 /// When a node's certificate expires, and the earliest expiry among its issuers. The certificate stops working at the earlier date.
 package struct CertificateExpiry: Hashable, Sendable {
     package let own: Date
-    /// Nil if the certificate's issuer is not known.
+    /// The earliest expiry among the issuers; nil if the certificate's issuer is not known.
     package let authority: Date?
 }

@@ -39,7 +39,6 @@ package struct CertificateMaker {
         self.now = now
     }
 
-    /// Loads an existing authority.
     package init(_ pair: Pair, now: Date) throws {
         certificate = try Certificate(pemEncoded: pair.certificate)
         key = try P256.Signing.PrivateKey(pemRepresentation: pair.key)

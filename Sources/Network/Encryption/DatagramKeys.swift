@@ -7,7 +7,6 @@ package import NIOCore
 package enum SealedDatagram {
     package static let magic: UInt32 = 0x5852_4344
     static let headerByteCount = 18
-    /// How many bytes encryption adds to a frame.
     package static let overhead = headerByteCount + 16
 
     package static func isSealed(_ datagram: ByteBuffer) -> Bool {
@@ -60,7 +59,7 @@ package struct DatagramSealer {
     /// Creates a key to send to the peer before `probe`. The peer's echo of that probe confirms that it has the key.
     package mutating func makeKey(before probe: UInt64, at now: NIODeadline) -> DatagramKey {
         let key = SymmetricKey(size: .bits256)
-        // Key numbers start at random, so that a peer does not mistake an earlier process's key for this one.
+        // Key numbers start at random, so that a peer does not confuse this key with one from before this node restarted.
         let number = (next?.key.number ?? current?.number ?? .random(in: 0...UInt32.max)) &+ 1
         next = (Key(number: number, key: key), probe)
         renewedAt = now
@@ -96,7 +95,7 @@ package struct DatagramSealer {
 /// Decrypts the datagrams of one peer, and refuses replays.
 package struct DatagramOpener {
     package enum Refusal: Error {
-        /// The key belongs to an earlier process, or to another sender.
+        /// The datagram's key is unknown: it was meant for an earlier process, or belongs to another sender.
         case unknownKey
         /// The datagram was altered in transit, or its sender lacks the key.
         case forged
@@ -110,7 +109,7 @@ package struct DatagramOpener {
         var received = ReplayWindow()
     }
 
-    /// The last two keys. During a renewal, datagrams with the previous key are still in flight.
+    /// The peer's last two keys. During a key renewal, datagrams with the previous key are still in flight.
     private var keys: [Key] = []
 
     package init() {}
@@ -153,7 +152,7 @@ extension ByteBuffer {
 struct ReplayWindow {
     private static let wordCount: UInt64 = 16
 
-    /// A ring of bit masks, each for 64 counters.
+    /// A ring buffer of bit masks. Each has one bit for each of 64 counters.
     private var words = [UInt64](repeating: 0, count: Int(wordCount))
     private var highestWord: UInt64 = 0
 

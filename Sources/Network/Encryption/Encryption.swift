@@ -16,7 +16,7 @@ package final class Encryption: Sendable {
         let toPeers: NIOSSLContext
         let fromPeers: NIOSSLContext
         let fromClients: NIOSSLContext
-        /// For the HTTP port, where a certificate is optional: browsers have none, and nodes have one.
+        /// The context for the HTTP port. A client certificate is optional there: nodes present one, and browsers do not.
         let fromBrowsers: NIOSSLContext
 
         init(_ files: CertificateFiles, _ settings: EncryptionSettings) throws(EncryptionProblem) {
@@ -30,7 +30,6 @@ package final class Encryption: Sendable {
         }
     }
 
-    /// Loads the node's certificate files from `folder`.
     package init(_ settings: EncryptionSettings, folder: String, node: String) throws(EncryptionProblem) {
         self.settings = settings
         self.folder = folder

@@ -11,7 +11,7 @@ package enum TLSFailure: Equatable, Sendable {
     /// The alert that a node sends when it refuses a peer's certificate.
     package static let certificateRefused: TLSFailure = .alert("CERTIFICATE_UNKNOWN")
 
-    /// Nil if BoringSSL gave no reason. NIOSSL exposes the reason only in an error's description.
+    /// Extracts the reason from the error's description, the only place where NIOSSL exposes it. Returns nil if BoringSSL gave none.
     package init?(_ error: any Error) {
         guard let reason = "\(error)".firstMatch(of: /OPENSSL_internal:(?:\w+?_(ALERT)_)?(\w+)/) else { return nil }
         self =

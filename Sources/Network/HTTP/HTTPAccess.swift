@@ -4,10 +4,10 @@ package import NIOCore
 /// The encryption and authentication rules of an HTTP port.
 package struct HTTPAccess: Sendable {
     package typealias Login = (name: String, password: [UInt8])
-    /// Makes the TLS handler of a connection. The handler calls `trusted`, on the event loop, if the client needs no login.
+    /// Makes a connection's TLS handler. The handler calls `trusted`, on the event loop, if the client may skip the login.
     package typealias Encrypt = @Sendable (_ trusted: @escaping @Sendable () -> Void) -> any ChannelHandler
 
-    /// Nil for plain HTTP.
+    /// Makes each connection's TLS handler; nil for plain HTTP.
     let encrypt: Encrypt?
     private let allows: @Sendable (_ path: String, Login?) -> Bool
 

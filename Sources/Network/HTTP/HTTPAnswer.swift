@@ -1,4 +1,3 @@
-/// An HTTP response.
 package struct HTTPAnswer: Hashable, Sendable {
     package let status: Int
     package let contentType: String

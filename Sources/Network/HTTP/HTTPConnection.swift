@@ -9,7 +9,7 @@ final class HTTPConnection: ChannelInboundHandler {
     private let state: HTTPServer.State
     private let respond: HTTPServer.Respond
     private let sizeLimiter: RequestSizeLimiter
-    /// Nil if the client needs no login.
+    /// The access rules; nil if the client needs no login.
     private var access: HTTPAccess?
     private var request: HTTPRequestHead?
     /// Complete requests that are not answered yet, oldest first. `sizeLimiter` limits their total size.
@@ -143,12 +143,10 @@ final class RequestSizeLimiter: ChannelInboundHandler {
 
     private let bytesMax: Int
     private var byteCount = 0
-    /// Called with the first bytes of a request.
     var onRequestStart: () -> Void = {}
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// Restarts the count for the next request.
     func reset() { byteCount = 0 }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

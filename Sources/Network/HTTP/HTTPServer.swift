@@ -64,7 +64,6 @@ package final class HTTPServer: Sendable {
     }
 }
 
-/// The HTTP port can't be opened.
 package struct HTTPPortError: Error, CustomStringConvertible {
     package let description: String
 

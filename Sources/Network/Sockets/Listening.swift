@@ -24,7 +24,7 @@ package enum Listening {
         return EventLoopFuture.whenAllComplete(channels, on: eventLoop).flatMapThrowing { results in
             let open = results.compactMap { try? $0.get() }
             let errors = results.compactMap { result in if case .failure(let error) = result { error } else { nil } }
-            // A name may have an address that this machine lacks, for example without IPv6.
+            // Ignore an address that this machine lacks, such as an IPv6 one, unless no address could be bound.
             guard let error = errors.first(where: { !isAddressMissing($0) }) ?? (open.isEmpty ? errors.first : nil) else { return open }
             for channel in open { channel.close(promise: nil) }
             throw error

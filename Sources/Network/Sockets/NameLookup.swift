@@ -49,7 +49,6 @@ package enum NameLookup {
     }
 }
 
-/// A host name could not be resolved.
 package struct LookupProblem: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 

@@ -8,13 +8,12 @@ struct DatagramBatch {
     private let peer: NodeID
     private let byteCountMax: Int
     private let allocator = ByteBufferAllocator()
-    /// Datagrams that are full and closed.
     private var fullDatagrams: [ByteBuffer] = []
-    /// The datagram that is still open. It is empty if nothing has been appended in this iteration. Its memory is reused after sending.
+    /// The datagram that is being filled. It is empty if nothing has been appended in this iteration. Its memory is reused after sending.
     private var current: ByteBuffer
     /// The open frame in `current`, once something has been appended.
     private var frame: FrameCodec.OpenFrame?
-    /// Whether `current` has been sent. It is cleared only when it is needed again, by which time the socket no longer uses its memory.
+    /// Whether `current` has been sent. The buffer is cleared only before its next use, by which time the socket has released its memory.
     private var isSent = false
 
     init(codec: FrameCodec, peer: NodeID, byteCountMax: Int) {
@@ -50,7 +49,7 @@ struct DatagramBatch {
         isSent = true
     }
 
-    /// The frame that the next section goes into.
+    /// Returns the frame for the next section, and opens one if needed.
     private mutating func open() -> FrameCodec.OpenFrame {
         if isSent {
             current.clear()
@@ -62,7 +61,7 @@ struct DatagramBatch {
         return open
     }
 
-    /// Moves the last section into a new datagram if it overflows the current one. Removes it, and returns false, if it fits into none.
+    /// If the last section overflows the current datagram, moves it to a new one. If it fits in no datagram, removes it and returns false.
     private mutating func fit(sectionAt start: Int) -> Bool {
         guard current.writerIndex > byteCountMax, let frame else { return true }
         let byteCount = current.writerIndex - start

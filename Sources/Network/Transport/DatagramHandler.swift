@@ -24,8 +24,8 @@ final class DatagramHandler: ChannelInboundHandler {
         delegate.received(datagram: unwrapInboundIn(data).data)
     }
 
-    /// Allows more read calls in the next iteration if this one read a full batch. The timers of a thousand groups send more datagrams in
-    /// one iteration than one call reads. Their answers would otherwise wait in the socket for longer and longer, until leaders step down.
+    /// Allows more read calls in the next iteration if this one read a full batch. With a thousand Paxos groups, one iteration sends more
+    /// datagrams than one call can read. The answers would otherwise wait in the socket for longer and longer, until leaders step down.
     func channelReadComplete(context: ChannelHandlerContext) {
         defer { datagramsRead = 0 }
         guard isBehind != (datagramsRead >= DatagramSocket.datagramsPerRead) else { return }
@@ -41,7 +41,6 @@ final class DatagramHandler: ChannelInboundHandler {
 
 /// The node's one datagram socket.
 enum DatagramSocket {
-    /// How many datagrams one system call reads.
     fileprivate static let datagramsPerRead = 32
     fileprivate static let readCallsMax = 32
     /// The buffer size for each datagram. A longer one is truncated, and fails its checksum.
@@ -54,7 +53,8 @@ enum DatagramSocket {
     ) -> EventLoopFuture<any Channel> {
         DatagramBootstrap(group: eventLoop)
             .channelOption(.datagramVectorReadMessageCount, value: datagramsPerRead)
-            // Start with one read call per iteration. A second would nearly always find nothing, and leftover data is reported again.
+            // Start with one read call per iteration. A second call would nearly always find nothing, and the next poll reports any
+            // leftover data.
             .channelOption(.maxMessagesPerRead, value: 1)
             .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: datagramsPerRead * datagramBufferBytes))
             .channelOption(.socketOption(.so_rcvbuf), value: socketBufferBytes)

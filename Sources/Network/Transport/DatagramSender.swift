@@ -1,8 +1,8 @@
 import Glibc
 import NIOCore
 
-/// Sends on the node's datagram socket directly, bypassing its channel. All peers share that socket, and the channel would close it if this
-/// machine's routes or firewall refused one of them.
+/// Sends directly on the node's datagram socket, bypassing its NIO channel. The channel would close the socket, which all peers share, as
+/// soon as this machine's routes or firewall refused a datagram to one peer.
 struct DatagramSender {
     enum Outcome: Hashable {
         case sent
@@ -15,7 +15,7 @@ struct DatagramSender {
     private let channel: any Channel
     private let descriptor: Int32
 
-    /// Fails if the channel has closed meanwhile.
+    /// Returns nil if the channel is already closed.
     init?(_ channel: any Channel) {
         channel.eventLoop.assertInEventLoop()
         let descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }

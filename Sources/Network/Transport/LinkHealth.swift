@@ -4,7 +4,6 @@ package import NIOCore
 /// activity, since a firewall may let only one of them through.
 package struct LinkHealth: Hashable, Sendable {
     package enum Direction: Int, Hashable, Sendable, CaseIterable {
-        /// The peer's datagrams arrive here.
         case datagramsIn
         /// The peer has answered a datagram.
         case datagramsOut
@@ -24,7 +23,7 @@ package struct LinkHealth: Hashable, Sendable {
 
     package mutating func recordActivity(on direction: Direction, at now: NIODeadline) { lastActivity[direction.rawValue] = now }
 
-    /// Whether anything got through within `limit`. For the first `limit` after the link's creation, this is always true.
+    /// Whether anything got through in this direction within `limit`. A link that is younger than `limit` always counts as working.
     package func isWorking(_ direction: Direction, at now: NIODeadline, within limit: TimeAmount) -> Bool {
         now - (lastActivity[direction.rawValue] ?? since) <= limit
     }
@@ -35,8 +34,8 @@ package struct LinkHealth: Hashable, Sendable {
         [Direction.streamIn, .datagramsIn].contains { isWorking($0, at: now, within: limit) } && hasStreams(at: now, within: limit * 5)
     }
 
-    /// Whether streams work in both directions, as clients' commands and their answers require. Only observed activity counts, since
-    /// leadership may move because of the result.
+    /// Whether streams work in both directions, which clients' commands and their answers need. Unlike `isWorking`, it is false for a new
+    /// link without activity, since leadership may move because of the result.
     package func hasStreams(at now: NIODeadline, within limit: TimeAmount) -> Bool {
         [Direction.streamIn, .streamOut].allSatisfy { direction in lastActivity[direction.rawValue].map { now - $0 <= limit } ?? false }
     }

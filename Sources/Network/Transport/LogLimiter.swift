@@ -9,10 +9,10 @@ struct LogLimiter {
         var suppressedCount = 0
     }
 
-    /// Holds one entry for each reason, so its size is bounded.
+    /// The state for each reason. There are few reasons, so it can't grow large.
     private var entries: [DropReason: Entry] = [:]
 
-    /// The line to log, if any.
+    /// Returns the line to log, or nil if a line for this reason was logged too recently.
     mutating func line(for reason: DropReason, at now: NIODeadline, _ text: @autoclosure () -> String) -> String? {
         guard let entry = entries[reason] else {
             entries[reason] = Entry(lastLoggedAt: now)

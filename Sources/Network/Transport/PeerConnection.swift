@@ -5,21 +5,20 @@ import DecreeWire
 import NIOCore
 import NIOPosix
 
-/// Receives the events of a connection to a peer.
 protocol PeerConnectionDelegate: AnyObject {
-    /// The connection is open. `address` is what the peer's host name resolved to.
+    /// Called when the connection has opened. `address` is what the peer's host name resolved to.
     func connectionOpened(address: SocketAddress?)
-    /// The peer has echoed a probe, or keeps accepting bytes.
+    /// Called when the peer has echoed a probe, or keeps accepting bytes.
     func connectionAnswered()
     func connectionLost()
-    /// Returns a datagram key to send before this probe, if one is due. A new connection needs one, since the peer may have restarted.
+    /// Returns a datagram key to send before this probe, or nil if none is needed. A new connection needs one: the peer may have restarted.
     func datagramKey(before probe: UInt64, isNew: Bool) -> DatagramKey?
     func connectionEchoed(_ probe: UInt64)
     func connectionRefused(asRemovedIn epoch: UInt64)
 }
 
-/// This node's outgoing stream to one peer. This node dials it, and uses it only for sending. The peer dials its own stream, and on this
-/// one sends back only echoes, which show that it is still up.
+/// This node's outgoing TCP stream to one peer. The peer sends its messages on a stream of its own. On this stream it sends back only
+/// echoes of probes, which show that it is still up.
 final class PeerConnection {
     private enum State {
         case idle
@@ -44,13 +43,13 @@ final class PeerConnection {
     private var backoff: Backoff
     /// The number of unsent bytes in the channel's buffer at the last check.
     private var channelByteCount = 0
-    /// For how long the peer has neither echoed a probe nor accepted bytes. Only time in which this node was running counts, since after a
-    /// pause of its own the answers are still unread.
+    /// How long the peer has neither echoed a probe nor accepted bytes. Time in which this process was paused does not count, since the
+    /// peer's answers may be waiting unread.
     private var silentTime = TimeAmount.zero
     private var probes = StreamProbes(after: .random(in: 0...UInt64.max))
     private var hasBeenOpen = false
     private(set) var messagesSent: UInt64 = 0
-    /// Whether the current connection, or else the next one, is unencrypted.
+    /// Whether the connection is unencrypted. While there is none, whether the next attempt will be.
     private(set) var isPlain: Bool
     /// Whether the peer's process, and not only its kernel, has answered on this connection.
     private(set) var isAnswering = false
@@ -58,7 +57,7 @@ final class PeerConnection {
     private var hasShownCertificate: Bool = false
     /// How many more TLS handshakes the peer has to abort before it counts as not supporting TLS.
     private var abortedHandshakesLeft: Int = 1
-    /// The value of `abortedHandshakesLeft` for a peer that has used TLS before. A crash or a pause can also abort a single handshake.
+    /// How many handshakes a peer that has used TLS must abort to count as lacking TLS. A crash or a pause may abort a single one.
     private static let abortedHandshakesMax: Int = 3
 
     init(
@@ -126,8 +125,8 @@ final class PeerConnection {
 
     func start() { dial() }
 
-    /// Redials or probes immediately, because the peer has just dialled this node and so is up. Queued messages need not wait for the next
-    /// attempt, and the peer's own queries are waiting for this node's hello.
+    /// Redials or probes immediately, because the peer has just dialled this node and so is up. This spares queued messages the backoff,
+    /// and gets this node's hello to the peer, whose queries are waiting for it.
     func peerHasDialled() {
         if isOpen { return probe() }
         guard case .waiting(let timer) = state else { return }
@@ -186,7 +185,7 @@ final class PeerConnection {
     }
 
     private func dialFailed() {
-        // Messages that have waited for this attempt are old by now. Paxos resends what still matters.
+        // Drop the messages that waited for this failed attempt, since they are stale by now. Paxos resends what still matters.
         counts.value.queueDropped += queue.discard()
         wait()
     }
@@ -218,7 +217,7 @@ final class PeerConnection {
         flush()
     }
 
-    /// The datagram key to send before the latest probe, if one is due.
+    /// Returns the message with a new datagram key, to send before the latest probe. Nil if no new key is needed.
     private func keyMessage(isNew: Bool) -> LinkMessage? {
         guard !isPlain, let key = delegate?.datagramKey(before: probes.last, isNew: isNew) else { return nil }
         return .datagramKey(number: key.number, bytes: key.bytes)
@@ -273,7 +272,7 @@ extension PeerConnection: StreamDelegate {
 
     private func recordAnswer() {
         silentTime = .zero
-        // The peer's kernel accepts bytes even if its process does not answer.
+        // Accepted bytes count only once the peer's process has answered, since its kernel accepts bytes even if the process hangs.
         if isAnswering { delegate?.connectionAnswered() }
     }
 
@@ -287,8 +286,9 @@ extension PeerConnection: StreamDelegate {
         if tlsFailure == .certificateRefused {
             counts.drop(.certificate, "\(peerName) refuses this node's certificate: its log says why")
         }
-        // A peer without TLS disconnects. While the cluster migrates to TLS, attempts alternate between TLS and plain TCP. A peer that has
-        // TLS, or is only silent, never gets plain TCP: otherwise a bad certificate would turn encryption off.
+        // While the cluster migrates to TLS, a peer that aborts the handshake may lack TLS, so attempts alternate between TLS and plain
+        // TCP. Never try plain TCP with a peer that has shown TLS, or is merely silent: otherwise a bad certificate would turn encryption
+        // off.
         let hasTLS = exchange(&hasShownCertificate, with: false) || tlsFailure?.isAlert == true
         if hasTLS {
             abortedHandshakesLeft = Self.abortedHandshakesMax

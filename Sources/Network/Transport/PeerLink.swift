@@ -10,7 +10,7 @@ import NIOCore
 /// This node's link to one peer. It decides whether a message goes by datagram or by stream, and batches the messages for each.
 final class PeerLink {
     private static let heldMessagesMax = 65_536
-    /// The longest time that a message waits for the peer's hello. By then its sender has resent it, if it still matters.
+    /// How long a message is held while the peer's hello has not arrived. By then its sender has resent it, if it still matters.
     private static let holdTimeMax = TimeAmount.seconds(1)
 
     let peer: NodeID
@@ -25,11 +25,11 @@ final class PeerLink {
     private var batch: DatagramBatch
     private let datagramByteCountMax: Int
     private let address: PeerResolver
-    /// The address that accepted the connection, since a name may have several.
+    /// The peer's address at which the connection succeeded. Its host name may resolve to several.
     private var connectedAddress: SocketAddress?
     /// Whether this machine's routes or firewall block datagrams to the peer. This is logged once.
     private var areDatagramsBlocked = false
-    /// Nil if nothing is encrypted.
+    /// Nil if encryption is off.
     private let encryption: Encryption?
     private var sealer: DatagramSealer
     private var opener = DatagramOpener()
@@ -40,7 +40,7 @@ final class PeerLink {
     private var isConnectionNew = false
     /// Messages that wait for the peer's hello.
     private var heldMessages: [(section: Section, since: NIODeadline)] = []
-    /// The feature level in the last hello that was refused as too old. Nil again once a newer process of the peer has connected.
+    /// The feature level that the peer announced when it was last refused as too old. Nil again once it connects with a newer release.
     private var refusedLevel: FeatureLevel?
 
     private var messagesSentByDatagram: UInt64 = 0
@@ -71,7 +71,7 @@ final class PeerLink {
     /// The address for datagrams to the peer. Nil while none can be sent.
     private var datagramAddress: SocketAddress? { maySendDatagrams ? connectedAddress ?? address.knownAddresses.first : nil }
 
-    /// Whether datagrams may be sent. With encryption the peer must have the key first, unless it does not encrypt yet.
+    /// Whether datagrams may be sent. If encryption is on, the peer must first have this node's key, unless the peer still uses plaintext.
     private var maySendDatagrams: Bool {
         guard let encryption else { return true }
         return sealer.isReady || encryption.settings.acceptsPlaintext && connection?.isPlain == true
@@ -81,10 +81,10 @@ final class PeerLink {
 
     func stop() { connection?.stop() }
 
-    /// Whether the peer runs a refused release. A stray old process with the peer's name does not count while the real one is connected.
+    /// Whether the peer runs a release that is too old. An old process with the peer's name is ignored while the real one is connected.
     private var runsOldRelease: Bool { refusedLevel != nil && !codec.hasNegotiatedVersion(of: peer) }
 
-    /// Whether messages other than link messages may be sent to the peer. A refused release would accept them, and act on them.
+    /// Whether the peer may be sent more than link messages. A release that is too old must get no others, since it would act on them.
     private var isAdmitted: Bool { codec.hasHello(from: peer) && !runsOldRelease }
 
     private func hold(_ section: Section) {
@@ -101,7 +101,8 @@ final class PeerLink {
         }
     }
 
-    /// Sends a node-level heartbeat or its reply. Drops it until the wire version is negotiated, since the initial version lacks it.
+    /// Sends a node-level heartbeat or its reply. Drops it until the wire version is negotiated, since the initial version has no such
+    /// message.
     func send(_ message: NodeMessage) {
         guard codec.hasNegotiatedVersion(of: peer) else { return }
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(message) {
@@ -113,12 +114,13 @@ final class PeerLink {
 
     func send(_ body: ServiceMessage, shard: ShardID) {
         guard body.needsNegotiatedVersion ? codec.hasNegotiatedVersion(of: peer) : isAdmitted else { return hold(.service(body, shard)) }
-        // A peer that may be of a former cluster would answer from old data. The map is exempt: it supplies the identity to check.
+        // Hold the message if the peer may belong to a former cluster, since it would answer from old data. Messages for the shard map are
+        // sent anyway: this node learns from the map which identity to compare.
         guard shard == ClusterDescription.mapID || !codec.mayBeOfOtherCluster(peer) else { return hold(.service(body, shard)) }
         connection?.send { $0.writeSection(body, shard: shard, version: $1) }
     }
 
-    /// Sends a broadcast. Drops it if many replica messages would have to queue behind it.
+    /// Sends a broadcast. Drops it if the stream's queue is already long, so that broadcasts do not hold up replica messages.
     func send(_ message: Broadcast) {
         guard isAdmitted else { return hold(.broadcast(message)) }
         guard let connection else { return }
@@ -151,8 +153,8 @@ final class PeerLink {
         connection?.flush()
     }
 
-    /// Handles a datagram that this machine refused to send. Everything goes by stream immediately, without waiting for missed echoes,
-    /// until a probe is answered again.
+    /// Handles the kernel's refusal to send a datagram. All messages switch to the stream immediately, instead of after missed echoes, and
+    /// stay there until a probe is answered again.
     private func refused(_ error: Int32) {
         counts.value.sendErrors += 1
         reachability?.markUnreachable()
@@ -183,7 +185,7 @@ final class PeerLink {
 
     // MARK: Receiving
 
-    /// Notes that something valid, or a part of it, has arrived by stream or datagram.
+    /// Records that a valid frame, or a part of one, has arrived by stream or datagram.
     func recordActivity(on direction: LinkHealth.Direction) { health.recordActivity(on: direction, at: .now()) }
 
     /// Records the peer's hello, and sends the messages that have waited for it. Returns whether there were any.
@@ -203,14 +205,15 @@ final class PeerLink {
         return !held.isEmpty
     }
 
-    /// Counts a frame that was refused because of the peer's release. Only the first one is logged.
+    /// Counts a frame that was refused because the peer's release is too old. Only the first refusal is logged.
     func countRefusal(ofLevel level: FeatureLevel) {
         counts.value.dropped[.oldRelease, default: 0] += 1
         guard exchange(&refusedLevel, with: level) != level else { return }
         counts.log(FeatureLevel.refusal(of: name, running: level.release))
     }
 
-    /// Throws unless the frame's messages may be delivered. The codec's last accepted hello may be from an earlier process of the peer.
+    /// Throws unless the frame's messages may be delivered. A recorded hello is not enough: the peer may since have restarted with a
+    /// release that is too old.
     func checkAdmitted(_ frame: Frame) throws(WireError) {
         if let refusedLevel, runsOldRelease { throw .oldRelease(peer, refusedLevel) }
         try codec.checkHello(before: frame)
@@ -270,7 +273,7 @@ extension PeerLink: PeerConnectionDelegate {
         counts.log("\(name): connected")
     }
 
-    /// A new key for this node's datagrams, if one is due. The echo of the following probe confirms that the peer has it.
+    /// Returns a new key for this node's datagrams, or nil if none is needed yet. The echo of `probe` confirms that the peer has the key.
     func datagramKey(before probe: UInt64, isNew: Bool) -> DatagramKey? {
         let now = NIODeadline.now()
         guard reachability != nil, isNew || sealer.needsKey(at: now) else { return nil }

@@ -11,7 +11,7 @@ final class PeerResolver {
     private let lookupTimeout: TimeAmount
     private let eventLoop: any EventLoop
     private let lookUp: NameLookup.Function
-    /// Empty until the first look-up has succeeded.
+    /// The addresses from the last successful lookup; empty before the first.
     private(set) var knownAddresses: [SocketAddress]
     private var pendingCallback: (([SocketAddress]) -> Void)?
     private var timer: Scheduled<Void>?
@@ -32,7 +32,7 @@ final class PeerResolver {
         knownAddresses = literal.map { [$0] } ?? []
     }
 
-    /// Calls `then` once, with an empty list if the name has never had an address. This replaces an earlier call that is not answered yet.
+    /// Passes the peer's addresses to `then`, or an empty list if the name has never resolved. It replaces an unanswered earlier call.
     func addresses(_ then: @escaping ([SocketAddress]) -> Void) {
         guard !isLiteral else { return then(knownAddresses) }
         pendingCallback = then

@@ -11,7 +11,7 @@ extension PeerTransport: DatagramDelegate {
             guard let plain = decrypted(datagram) else { return }
             var frame = try codec.frame(datagram: plain)
             guard let link = link(from: frame.sender) else { throw .unknownSender(frame.sender) }
-            // A node's key authenticates only frames from that node.
+            // Refuse a datagram that one node encrypted, but whose frame claims to come from another.
             if SealedDatagram.isSealed(datagram), SealedDatagram.sender(of: datagram) != frame.sender.rawValue {
                 throw .uncertified(frame.sender)
             }
@@ -37,7 +37,7 @@ extension PeerTransport: DatagramDelegate {
         link.countRefusal(ofLevel: level)
     }
 
-    /// The link to a sender. It may be nil although the codec accepted the frame, since the codec also knows removed nodes.
+    /// Returns the link to a sender. It may be nil even for a frame that the codec accepted, since the codec also knows removed nodes.
     private func link(from node: NodeID) -> PeerLink? { Int(node.rawValue) < links.count ? links[Int(node.rawValue)] : nil }
 
     func datagramErrorCaught() { counts.value.sendErrors += 1 }
@@ -66,11 +66,10 @@ extension PeerTransport: DatagramDelegate {
     }
 }
 
-/// Connections that peers have dialled.
+/// Handles the connections that peers have dialled.
 extension PeerTransport: StreamDelegate {
     func streamOpened(_ stream: StreamHandler) {
-        // The connection was accepted before the listener was closed, and opened after it. Left open, it would
-        // answer probes for ever.
+        // A connection may be accepted just before the listener closes, and open afterwards. Close it, or it would answer probes for ever.
         guard !isStopped else { return stream.close() }
         guard inboundStreams.count < limits.inboundConnectionsMax else {
             counts.drop(.tooManyConnections, "closed a connection: there are \(inboundStreams.count) already")
@@ -81,7 +80,7 @@ extension PeerTransport: StreamDelegate {
 
     func stream(_ stream: StreamHandler, received frame: inout Frame) throws(WireError) {
         counts.value.framesReceived += 1
-        // Check the sender first, so that a node of another cluster is not told that it has been removed.
+        // Check the sender's cluster first, so that a node of another cluster is not told that it has been removed from this one.
         if removed[frame.sender] == nil || !wereNodesRemovedByRecovery { try codec.checkSender(of: frame) }
         guard let link = link(from: frame.sender) else {
             if let epoch = removed[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
@@ -141,7 +140,7 @@ extension PeerTransport: StreamDelegate {
         send(.echo(number: number), to: peer, on: stream)
     }
 
-    /// Answers on a connection that the peer has dialled. If the connection can't take it now, the message is dropped.
+    /// Sends a message back on a connection that the peer has dialled. Drops the message if the connection is not writable.
     private func send(_ message: LinkMessage, to peer: NodeID, on stream: StreamHandler) {
         guard let channel = stream.channel, channel.isWritable else { return }
         var buffer = channel.allocator.buffer(capacity: 64)
@@ -156,7 +155,8 @@ extension PeerTransport: StreamDelegate {
     /// Sends pending echoes, and closes silent connections. Runs once in each probe interval.
     func tickInboundConnections() {
         for stream in inboundStreams.values {
-            // The next probe may be far behind in a full stream. The repeated echo tells the peer that its bytes arrive.
+            // Repeat the last echo, to tell the peer that its bytes arrive. On a full stream, its next probe may be queued behind much
+            // data.
             if stream.owesEcho { echo(on: stream) }
             stream.silentTime = stream.silentTime + limits.probeInterval
             let limit = stream.hasValidFrame ? limits.inboundSilenceMax : limits.firstFrameTimeout

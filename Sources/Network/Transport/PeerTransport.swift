@@ -17,15 +17,15 @@ package struct TransportHandlers {
     package let onBroadcast: (Broadcast, NodeID) -> Void
     /// Called when the set of peers with working streams in both directions changes. It gets the new set.
     package let onStreamsChanged: ([NodeID]) -> Void
-    /// A peer has answered on a new connection. It may have been restarted, even if `onStreamsChanged` reported no outage.
+    /// Called when a peer answers on a new connection. The peer may have restarted, even if `onStreamsChanged` reported no outage.
     package let onConnected: () -> Void
-    /// The stream to a peer has closed, as it does when the peer's process ends.
+    /// Called when the stream to a peer closes, as it does when the peer's process ends.
     package let onClosed: (NodeID) -> Void
-    /// Called when a peer reports that its map, at `epoch`, has removed this node.
+    /// Called when a peer reports that this node was removed from the shard map, as of `epoch`.
     package let onRemoved: (NodeID, _ epoch: UInt64) -> Void
     /// Called each time that an unknown node dials this one. Its connection is closed.
     package let onUnknownCaller: (UnknownCaller) -> Void
-    /// Logs one line. Lines that unknown senders can cause are rate-limited.
+    /// Logs one line. Lines that an unknown sender could trigger are rate-limited.
     package let log: (String) -> Void
 
     package init(
@@ -70,10 +70,9 @@ package final class PeerTransport: NetworkPort {
 
     /// The link to each peer, indexed by node id. Nil at index 0 and for this node.
     private(set) var links: [PeerLink?] = []
-    /// Connections that other nodes have dialled.
     var inboundStreams: [ObjectIdentifier: StreamHandler] = [:]
 
-    /// The nodes that the map has removed, each with the map's epoch.
+    /// The nodes that were removed from the shard map, each with the map epoch to report to it.
     private(set) var removed: [NodeID: UInt64] = [:]
     private(set) var wereNodesRemovedByRecovery: Bool = false
 
@@ -105,7 +104,7 @@ package final class PeerTransport: NetworkPort {
         usePeers(of: description)
     }
 
-    /// Updates the links to nodes that were added, removed or moved. The links to all others stay as they are.
+    /// Updates the links to nodes that were added, removed or given a new address. All other links stay as they are.
     package func usePeers(of description: ClusterDescription) {
         codec.addNodes(of: description)
         links += repeatElement(nil, count: max(0, description.nodeArrayLength - links.count))
@@ -116,7 +115,7 @@ package final class PeerTransport: NetworkPort {
             guard peer?.peer != peerAddresses[id] else { continue }
             peerAddresses[id] = peer?.peer
             links[place]?.stop()
-            // Closing the peer's streams makes it redial, and so send the new link a key for its datagrams.
+            // Close the peer's streams, so that it redials and sends its datagram key to the new link.
             for stream in inboundStreams.values where stream.sender == id { stream.close() }
             links[place] = peer.map {
                 PeerLink(
@@ -130,8 +129,8 @@ package final class PeerTransport: NetworkPort {
         }
     }
 
-    /// Sets the map's epoch, which every hello carries, and the nodes that the map has removed, which are told so when they connect.
-    /// `haveFormerIdentity` is true if a recovery left them behind, and gave the cluster a new identity.
+    /// Sets the nodes that were removed from the shard map, so that they are told when they connect. Every hello carries `epoch`, the map's
+    /// version. `haveFormerIdentity` is true if a recovery removed these nodes, and gave the cluster a new identity.
     package func setRemovedNodes(_ nodes: [NodeID: String], epoch: UInt64, haveFormerIdentity: Bool) {
         wereNodesRemovedByRecovery = haveFormerIdentity
         codec.mapEpoch = epoch
@@ -173,7 +172,7 @@ package final class PeerTransport: NetworkPort {
         Set(links.compactMap { $0.flatMap { $0.isHeard(at: .now(), within: limit) ? $0.peer : nil } })
     }
 
-    /// The highest epoch of the map that a connected peer runs with, or 0.
+    /// The highest shard map epoch that any connected peer has announced, or 0.
     package var newestMapEpochOfPeers: UInt64 {
         links.compactMap { $0?.hasStreams(at: .now()) == true ? $0?.peer : nil }.map(codec.mapEpoch).max() ?? 0
     }
@@ -212,7 +211,7 @@ package final class PeerTransport: NetworkPort {
         eventLoop.assumeIsolated().execute { self.flush() }
     }
 
-    /// Calls a handler in a later task. A failed write reads and closes its stream inline, and must not re-enter the flushing replica.
+    /// Calls a handler in a later task. A failed write closes its stream synchronously, and must not re-enter the replica that is flushing.
     private func reportLater(_ report: @escaping (TransportHandlers) -> Void) {
         guard !isStopped else { return }
         eventLoop.assumeIsolated().execute { if !self.isStopped { report(self.handlers) } }
@@ -220,7 +219,7 @@ package final class PeerTransport: NetworkPort {
 
     private func link(to node: NodeID) -> PeerLink? {
         invariant(node != codec.node, "messages to oneself are not the transport's business")
-        // A session in the log may belong to a node that this node's cluster file does not name.
+        // The node may be missing from this node's cluster file, for example if it is known only from a session in the log.
         guard Int(node.rawValue) < links.count, node.rawValue > 0 else { return nil }
         requestFlush()
         return links[Int(node.rawValue)]
@@ -243,8 +242,8 @@ package final class PeerTransport: NetworkPort {
         return promise.futureResult
     }
 
-    /// Listens at another address, and keeps the open connections. After a failure it does not listen at all. The next tick opens the
-    /// datagram socket.
+    /// Moves the listeners to another address, and keeps the open connections. If that fails, the node listens nowhere. The next `tick`
+    /// reopens the datagram socket.
     package func move(to next: Address) -> EventLoopFuture<Void> {
         let channels = listeners + [datagramSocket].compactMap { $0 }
         address = next
@@ -313,8 +312,8 @@ package final class PeerTransport: NetworkPort {
     }
 
     private func bindDatagrams() -> EventLoopFuture<any Channel> {
-        // Bind to the first of several addresses. Peers prefer it too, and one that does not is reached by TCP. It is already resolved, so
-        // it needs no lookup.
+        // Bind to the first listener's address, which is already resolved. Peers prefer that address too. A peer that uses another one is
+        // served by TCP.
         guard let address = listeners.first?.localAddress else { return eventLoop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         return DatagramSocket.bind(to: address, eventLoop: eventLoop) { DatagramHandler(delegate: bound.value) }

@@ -2,7 +2,7 @@ import NIOCore
 
 /// Whether datagrams reach a peer and come back, judged by probes and their echoes.
 struct Reachability {
-    /// How many of the latest probes count. Echoes of older ones are too stale to prove reachability.
+    /// How many of the most recent probes an echo may answer. An echo of an older probe is too stale to prove reachability.
     private static let recentProbesMax: UInt64 = 4
 
     private var lastProbe: UInt64
@@ -17,7 +17,7 @@ struct Reachability {
         return lastProbe
     }
 
-    /// Returns true if the peer has just become reachable.
+    /// Records the echo of a probe. Returns true if the peer has just become reachable.
     mutating func recordEcho(_ number: UInt64, at now: NIODeadline) -> Bool {
         guard lastProbe &- number < Self.recentProbesMax else { return false }
         lastEcho = now
@@ -27,7 +27,7 @@ struct Reachability {
 
     mutating func markUnreachable() { isReachable = false }
 
-    /// Returns true if the peer has just become unreachable.
+    /// Marks the peer unreachable if its last echo is older than `limit`. Returns true if that changed its state.
     mutating func expire(at now: NIODeadline, after limit: TimeAmount) -> Bool {
         guard isReachable, let lastEcho, now - lastEcho > limit else { return false }
         isReachable = false

@@ -20,18 +20,16 @@ final class StreamHandler: ChannelInboundHandler {
     private let delegate: any StreamDelegate
     private var assembler: FrameAssembler
     private(set) var channel: (any Channel)?
-    /// The time since the last valid frame. The owner adds to it, and counts only time in which this node was running.
+    /// The time since the last valid frame. The delegate increases it on each tick, so a pause of this process does not count.
     var silentTime = TimeAmount.zero
     private(set) var hasValidFrame = false
     /// The node that sends on this connection. Nil until a valid frame has identified it.
     var sender: NodeID?
-    /// The last probe that has arrived.
     var lastProbe: UInt64?
-    /// Whether bytes have arrived since the last echo.
+    /// Whether bytes have arrived since this node last sent an echo.
     var owesEcho = false
     /// The names in the other side's certificate. Nil if the connection is not encrypted.
     var certifiedNames: [String]?
-    /// The first error of the channel.
     private(set) var error: (any Error)?
 
     init(delegate: any StreamDelegate, assembler: FrameAssembler) {

@@ -3,7 +3,8 @@ package struct StreamProbes {
     private let first: UInt64
     package private(set) var last: UInt64
 
-    /// The numbers continue from the previous stream's, since they also confirm datagram keys.
+    /// Continues the numbering after `number`, the previous stream's last probe. Numbers must not repeat, since echoes also confirm
+    /// datagram keys.
     package init(after number: UInt64) {
         first = number &+ 1
         last = number
@@ -14,7 +15,7 @@ package struct StreamProbes {
         return last
     }
 
-    /// Whether an echo answers any probe of this stream. Even an old one shows that the peer reads: on a narrow link, probes wait for
-    /// seconds behind data.
+    /// Whether an echo answers any probe of this stream. Even an old probe's echo shows that the peer is reading: on a slow link, probes
+    /// wait for seconds behind data.
     package func provesLiveness(echo number: UInt64) -> Bool { last &- number <= last &- first }
 }

@@ -2,13 +2,14 @@ import DecreePaxos
 import DecreeWire
 import NIOCore
 
-/// The frames queued for one peer's stream: those of this event loop iteration, or all of them while there is no connection.
+/// The frames that wait to be sent on one peer's stream. They are sent at the end of each event loop iteration, or pile up while there is
+/// no connection.
 struct StreamQueue {
     private let codec: FrameCodec
     private let peer: NodeID
     private let limits: TransportLimits
     private var buffer = ByteBuffer()
-    /// Whether `buffer` has been sent. It is cleared only when it is needed again, by which time the socket no longer uses its memory.
+    /// Whether `buffer` has been sent. The buffer is cleared only before its next use, by which time the socket has released its memory.
     private var isSent = false
     private var openFrame: FrameCodec.OpenFrame?
     private var frameCount: UInt64 = 0
@@ -37,7 +38,7 @@ struct StreamQueue {
 
     private mutating func appendSection(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
         if isSent { clear() }
-        // Start a new frame if the wire version has changed: one in the old version would omit the newer fields.
+        // Start a new frame if the wire version has changed, since a frame of the old version can't hold the newer fields.
         if openFrame?.version != codec.version(for: peer) { close() }
         let frame = openFrame ?? codec.openFrame(to: peer, in: &buffer)
         openFrame = frame
@@ -51,7 +52,7 @@ struct StreamQueue {
         return true
     }
 
-    /// Removes and returns all frames. The caller sends them afterwards, since a failed write calls back inline.
+    /// Removes and returns all frames. The caller writes them only afterwards, since a failed write re-enters the connection synchronously.
     mutating func drain() -> (frames: UInt64, bytes: ByteBuffer) {
         close()
         let drained = (frames: frameCount, bytes: buffer)
@@ -61,7 +62,6 @@ struct StreamQueue {
         return drained
     }
 
-    /// Drops all queued messages, and returns how many there were.
     mutating func discard() -> UInt64 {
         defer {
             openFrame = nil

@@ -7,7 +7,7 @@ package struct TransportCounters: Hashable, Sendable {
     package var datagramsReceived: UInt64 = 0
     package var datagramBytesSent: UInt64 = 0
     package var datagramBytesReceived: UInt64 = 0
-    /// Frames and bytes on streams.
+    /// The next four count the frames and bytes on TCP streams.
     package var framesSent: UInt64 = 0
     package var framesReceived: UInt64 = 0
     package var streamBytesSent: UInt64 = 0
@@ -16,17 +16,17 @@ package struct TransportCounters: Hashable, Sendable {
     package var dropped: [DropReason: UInt64] = [:]
     /// Messages dropped because a peer's queue was full, or the peer could not be reached. A datagram counts as one message.
     package var queueDropped: UInt64 = 0
-    /// Messages that are longer than `TransportLimits.messageByteCountMax`.
+    /// The number of messages dropped for exceeding `TransportLimits.messageByteCountMax`.
     package var oversizeDropped: UInt64 = 0
     /// Connections that were made again after one was lost.
     package var reconnects: UInt64 = 0
-    /// Sends and sockets that failed.
+    /// The number of failed sends and socket errors.
     package var sendErrors: UInt64 = 0
 
     package init() {}
 }
 
-/// Why something that arrived was refused.
+/// Why a received datagram, frame or connection was refused.
 package enum DropReason: String, Hashable, Sendable, CaseIterable {
     case notOurs, version, flags, foreignCluster, unknownSender, misnamedSender, noHello, misaddressed, tooLarge, truncated, checksum,
         malformed, oldRelease
@@ -63,24 +63,23 @@ package struct PeerStatus: Hashable, Sendable {
     package enum Path: String, Hashable, Sendable {
         /// Datagrams get through in both directions. Large messages go by TCP.
         case udp
-        /// Everything goes by TCP.
+        /// All messages go by TCP.
         case tcp
-        /// The peer answers on neither, or its release is refused.
+        /// The peer answers neither by UDP nor by TCP, or its release is too old.
         case down
     }
 
     package let node: NodeID
     package let path: Path
-    /// Whether the stream to the peer is open.
     package let isConnected: Bool
     package let messagesSentByDatagram: UInt64
     package let messagesReceivedByDatagram: UInt64
     package let messagesSentByStream: UInt64
     package let messagesReceivedByStream: UInt64
     package let queueByteCount: Int
-    /// The version of the protocol in which this node writes to the peer.
+    /// The wire version in which this node writes to the peer.
     package let version: UInt8
-    /// False if the cluster file says TCP only.
+    /// Whether the cluster file allows UDP.
     package let usesDatagrams: Bool
     /// The protocols and directions that have worked recently, whichever `path` is in use.
     package let workingDirections: Set<LinkHealth.Direction>

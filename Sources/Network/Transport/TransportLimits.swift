@@ -1,8 +1,8 @@
 package import NIOCore
 
-/// The limits of a node's transport, and what happens at each.
+/// The limits of a node's transport. Each property says what happens when its limit is reached.
 package struct TransportLimits: Sendable {
-    /// The most bytes in one UDP payload. It is below the MTU of any path that is in use. A larger message goes by TCP.
+    /// The most bytes in one UDP payload. It is below the MTU of all common network paths. A larger message goes by TCP.
     package var datagramByteCountMax = 1400
     /// The most bytes in one frame on a stream. A longer one ends the connection.
     package var frameByteCountMax = 66 << 20
@@ -10,8 +10,8 @@ package struct TransportLimits: Sendable {
     package var messageByteCountMax = 65 << 20
     /// A frame on a stream is ended once it has this many bytes, so that its receiver can start processing it.
     package var frameByteCountTarget = 256 << 10
-    /// The most bytes queued for one peer's stream. Heartbeats still fit behind two messages of the maximum length. Further messages are
-    /// dropped and counted.
+    /// The most bytes queued for one peer's stream; further messages are dropped and counted. It holds two messages of the maximum length,
+    /// with space left for heartbeats.
     package var queueByteCountMax = 144 << 20
     /// While this many bytes are queued for a peer's stream, broadcasts other than Pub/Sub packets are dropped and counted.
     package var broadcastQueueByteCountMax = 16 << 20
@@ -23,12 +23,12 @@ package struct TransportLimits: Sendable {
     package var inboundSilenceMax = TimeAmount.seconds(30)
 
     package var probeInterval = TimeAmount.milliseconds(500)
-    /// How long datagrams count as working after the last echo. A stream that is inactive for longer counts as missing.
+    /// How long after the last echo datagrams still count as getting through. A stream that is inactive for longer counts as down.
     package var reachabilityTimeout = TimeAmount.seconds(2)
     /// A stream is closed and dialled again if its peer neither echoes nor accepts bytes for this long.
     package var streamSilenceMax = TimeAmount.seconds(5)
     package var connectTimeout = TimeAmount.seconds(2)
-    /// If DNS takes longer, the peer's last known addresses are used.
+    /// The time limit for a DNS lookup. After it, the peer's last known addresses are used.
     package var lookUpTimeout = TimeAmount.milliseconds(250)
     package var backoffMin = TimeAmount.milliseconds(50)
     package var backoffMax = TimeAmount.seconds(2)

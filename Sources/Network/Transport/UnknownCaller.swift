@@ -1,6 +1,6 @@
 package import DecreePaxos
 
-/// A node that dials this one as its peer, but is not in this node's cluster file. Both files have the same cluster name and shards.
+/// A node that dials this one as a peer, but is missing from this node's cluster file, although the cluster's name and shards match.
 package struct UnknownCaller: Hashable, Sendable {
     package let node: NodeID
     package let host: String

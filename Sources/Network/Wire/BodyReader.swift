@@ -69,7 +69,6 @@ struct BodyReader {
         return read
     }
 
-    /// All remaining bytes.
     mutating func rest() -> [UInt8] { bytes.readBytes(length: bytes.readableBytes) ?? [] }
 
     mutating func skipRest() { bytes.moveReaderIndex(forwardBy: remaining) }

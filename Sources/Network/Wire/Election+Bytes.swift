@@ -1,7 +1,7 @@
 import DecreePaxos
 import NIOCore
 
-// Messages for the bootstrap, for elections, and for the end of a lease.
+// The wire encodings of the messages for the bootstrap, for elections, and for the end of a lease.
 
 extension Introduction {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
@@ -104,7 +104,8 @@ extension Rejection: WireCoded {
     }
 }
 
-/// Every wire version carries `leaseHolders`, the read leaseholders, since safety depends on them. They exist from feature level 4 on.
+/// `leaseHolders`, the followers with read leases, is written in every wire version, since safety depends on it. It is empty below feature
+/// level 4.
 extension Handover: WireCoded {
     func write(to bytes: inout ByteBuffer) {
         ballot.write(to: &bytes)

@@ -20,7 +20,7 @@ enum ReplicaMessageKind: UInt8 {
     case mark = 14
     case readGrant = 15
 
-    /// Whether the envelope's clock follows after the message, from version 4 on.
+    /// Whether the envelope's clock is written after a message of this kind, from wire version 4 on.
     var hasClock: Bool { self == .heartbeat || self == .heartbeatReply || self == .promise }
 }
 
@@ -107,7 +107,7 @@ extension Message {
 }
 
 extension Message {
-    /// The approximate size of the message's entries. It shows, without encoding the message, that it can't fit into a datagram.
+    /// The approximate size of the log entries in the message. It shows, without encoding, when the message is too large for a datagram.
     package var entryByteCount: Int {
         switch self {
         case .accept(let accept): accept.entries.reduce(0) { $0 + $1.byteCount }

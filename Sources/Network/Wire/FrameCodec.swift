@@ -7,7 +7,7 @@ package import NIOCore
 /// Encodes and decodes one node's frames. It accepts only frames that are addressed to this node, and come from a known node.
 ///
 /// It writes to each peer in version 3 until the peer has announced a newer one, and again after each reconnect. It accepts messages only
-/// from peers that have sent a hello to this process, since only the hello shows that the peer's release and shards fit.
+/// from peers that have sent a hello to this process, since only the hello shows that the peer's release and shards are compatible.
 /// Confined to its owner's thread.
 package final class FrameCodec {
     package let node: NodeID
@@ -20,14 +20,14 @@ package final class FrameCodec {
     /// The cluster's identity. It is fixed at the cluster's bootstrap, and stays the same for as long as the cluster exists. 0 while this
     /// node does not know it.
     package var clusterIdentity: UInt64 = 0
-    /// A random number in the cluster's map, or 0. It tells clusters apart if one of two nodes does not know `clusterIdentity`.
+    /// A random number stored in the cluster's shard map, or 0. It tells clusters apart if either node does not know `clusterIdentity` yet.
     package var mapIdentity: UInt64 = 0
-    /// The genesis checksum of this node's map replica, or 0. It tells clusters apart if a node does not know `mapIdentity` either.
+    /// The checksum of the first state (genesis) of this node's shard map replica, or 0. It tells clusters apart if `mapIdentity` is
+    /// unknown too.
     package var mapGenesis: UInt64 = 0
     package var mapEpoch: UInt64 = 0
 
     private struct Peer {
-        /// The version of the frames that are sent to the peer.
         var version = WireVersion.first
         var hasSaidHello = false
         var mapEpoch: UInt64 = 0
@@ -74,8 +74,8 @@ package final class FrameCodec {
             mapIdentity: hello.mapIdentity, mapGenesis: hello.mapGenesis, clusterIdentity: hello.cluster)
     }
 
-    /// Throws if the frame has a hello that `recordHello` would refuse. A version 3 header does not distinguish two clusters with the same name
-    /// and shards, so a receiver calls this before it attributes the frame to a peer.
+    /// Throws if the frame has a hello that `recordHello` would refuse. Call this before attributing the frame to a peer: a version 3
+    /// header does not distinguish two clusters with the same name and shards.
     package func checkSender(of frame: Frame) throws(WireError) {
         if let hello = try frame.peekHello() { try check(hello, from: frame.sender) }
     }
@@ -86,10 +86,10 @@ package final class FrameCodec {
         guard hello.supportedLevel >= .floor else { throw .oldRelease(peer, hello.supportedLevel) }
     }
 
-    /// Goes back to writing version 3 until the peer's next hello, since it may now run another release. Its frames are still accepted.
+    /// Resets the peer's wire version to 3 until its next hello, since it may now run another release. Its frames are still accepted.
     package func reconnects(to peer: NodeID) { peers[Int(peer.rawValue)].version = WireVersion.first }
 
-    /// Whether the version has been negotiated, so that `version(for:)` is the newest that both speak, and not just the initial one.
+    /// Whether the wire version has been negotiated. If so, `version(for:)` is the newest that both nodes speak, not the initial one.
     package func hasNegotiatedVersion(of peer: NodeID) -> Bool { version(for: peer) > WireVersion.first }
 
     package func version(for peer: NodeID) -> UInt8 { peers[Int(peer.rawValue)].version }
@@ -97,23 +97,23 @@ package final class FrameCodec {
     /// Whether this process has accepted a hello from the peer.
     package func hasHello(from peer: NodeID) -> Bool { peers[Int(peer.rawValue)].hasSaidHello }
 
-    /// The map epoch in the peer's last hello.
     package func mapEpoch(of peer: NodeID) -> UInt64 { peers[Int(peer.rawValue)].mapEpoch }
 
     /// The map identity in the peer's last hello. Nil before its first.
     package func mapIdentity(of peer: NodeID) -> UInt64? { hasHello(from: peer) ? peers[Int(peer.rawValue)].mapIdentity : nil }
 
-    /// Whether an identity may be this cluster's. Either identity is 0 while its node does not know of the cluster's bootstrap yet.
+    /// Whether `identity` may be this cluster's: the two are equal, or either is 0. A node has 0 until it learns of the bootstrap.
     private func mayBeOwnCluster(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
 
-    /// Whether the hello names another cluster's map. Checked only if a cluster identity is unknown, since those are stronger evidence.
+    /// Whether the hello shows that the peer has another cluster's shard map. Always false if both cluster identities are known, since
+    /// those are stronger evidence.
     private func hasForeignMap(_ hello: Hello) -> Bool {
         guard hello.cluster == 0 || clusterIdentity == 0 else { return false }
         if hello.mapIdentity != 0, mapIdentity != 0 { return hello.mapIdentity != mapIdentity }
         return hello.mapGenesis != 0 && mapGenesis != 0 && hello.mapGenesis != mapGenesis
     }
 
-    /// Whether the peer may turn out to be of another cluster, once this node has read the map's identity.
+    /// Whether the peer's cluster can't be checked yet: only the shard map's identity could tell, and this node has not read its own.
     package func mayBeOfOtherCluster(_ peer: NodeID) -> Bool {
         let known = peers[Int(peer.rawValue)]
         if mapGenesis != 0, known.mapGenesis == mapGenesis { return false }
@@ -177,8 +177,8 @@ package final class FrameCodec {
         return Frame(header, sections: sections)
     }
 
-    /// The hello in the buffer's first frame, if that frame is addressed to this node, and comes from an unknown node of a cluster with the
-    /// same name and shards. `header` refuses such a frame.
+    /// Returns the hello in the buffer's first frame, if an unknown node with the same cluster name and shards sent it to this node. Such a
+    /// frame can't be read in the normal way, since `header` refuses it.
     package func helloOfUnknownSender(in buffer: ByteBuffer) -> Hello? {
         var buffer = buffer
         guard let header = try? FrameHeader(peeking: buffer), header.receiver == node,
@@ -188,7 +188,7 @@ package final class FrameCodec {
         return hello
     }
 
-    /// Throws unless this node may accept the frame's messages from replicas and clients. Link messages are always accepted.
+    /// Throws unless the frame's replica and client messages may be accepted, which requires the sender's hello. Link messages are exempt.
     package func checkHello(before frame: Frame) throws(WireError) {
         guard hasHello(from: frame.sender) else { throw .noHello(frame.sender) }
         guard frame.version != WireVersion.retired else { throw .version(theirs: frame.version) }

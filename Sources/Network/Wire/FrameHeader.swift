@@ -5,9 +5,9 @@ import NIOCore
 package enum WireVersion {
     /// Every release speaks this version, and every connection begins with it.
     package static let first: UInt8 = 3
-    /// Releases 0.2.0 and 0.3.0 speak this version. Only its link messages are read, so that a refusal can name the release.
+    /// The version of the unsupported releases 0.2.0 and 0.3.0. Its link messages are still read, to name the release in a refusal.
     static let retired: UInt8 = 4
-    /// The newest version of the release that has `FeatureLevel.floor`.
+    /// The newest wire version that the oldest supported release (`FeatureLevel.floor`) speaks.
     static let floor: UInt8 = 5
     package static let newest: UInt8 = 5
 }
@@ -53,7 +53,7 @@ package struct FrameHeader: Hashable, Sendable {
     package var byteCount: Int { Self.byteCount(of: version) }
     package var frameByteCount: Int { byteCount + payloadByteCount }
 
-    /// Reads the header, and leaves it in the buffer.
+    /// Reads the header without consuming it.
     init(peeking buffer: ByteBuffer) throws(WireError) {
         var rest = buffer
         guard let magic = rest.readInteger(endianness: .little, as: UInt32.self) else { throw .truncated }

@@ -1,7 +1,7 @@
 package import DecreePaxos
 import NIOCore
 
-/// A node's self-description, which follows the number in each probe. Later versions may add fields after these.
+/// A node's description of itself, sent in each probe after the probe's number. Later versions may add fields after these.
 ///
 ///     newest version u8 (never 0), supported feature level u16, identity of the cluster u64 (0: not known yet),
 ///     checksum of the cluster's name and shards u64, hash of the sender's name u32, epoch of the sender's map u64,
@@ -12,15 +12,15 @@ package struct Hello: Hashable, Sendable {
     package let newestVersion: UInt8
     package let supportedLevel: FeatureLevel
     package let cluster: UInt64
-    /// A checksum of the cluster's name and shards. Nodes that assign a key to different shards must not talk to each other, since each
-    /// would answer from its own.
+    /// A checksum of the cluster's name and shards. Nodes that would assign a key to different shards must not talk to each other, since
+    /// they would give different answers for that key.
     package let shards: UInt64
     package let name: UInt32
     /// The epoch of the sender's map, or 0 if it has no map.
     package private(set) var mapEpoch: UInt64
-    /// 0 if the sender has not read the map's identity yet, or is older than release 0.8.0.
+    /// See `FrameCodec.mapIdentity`. 0 if the sender has not read it yet, or is older than release 0.8.0.
     package private(set) var mapIdentity: UInt64
-    /// 0 if the sender has no replica of the map, or is older than release 0.8.0.
+    /// See `FrameCodec.mapGenesis`. 0 if the sender has no replica of the shard map, or is older than release 0.8.0.
     package private(set) var mapGenesis: UInt64
 
     package init(

@@ -2,7 +2,7 @@ import DecreeInvariants
 import DecreePaxos
 import NIOCore
 
-// Phase 2, heartbeats and catch-up.
+// The wire encodings of Paxos phase 2, heartbeats and catch-up.
 
 extension Accept: WireCoded {
     func write(to bytes: inout ByteBuffer) {
@@ -68,7 +68,8 @@ extension Heartbeat {
         sentAt.write(to: &bytes)
         lease.write(to: &bytes)
         lastAcknowledged.write(to: &bytes)
-        // Without the horizon, the receiver would consider its table fresher than it is.
+        // Wire version 3 can't carry the horizon. If the horizon matters, omit the probe too, or the receiver would think its table fresher
+        // than it is.
         let probe = version > WireVersion.first || horizon == chosenUpTo ? echoedProbe : nil
         probe.writeOptional(to: &bytes)
         guard version > WireVersion.first else { return }

@@ -10,7 +10,6 @@ package enum Section: Hashable, Sendable {
     case link(LinkMessage)
     case broadcast(Broadcast)
 
-    /// The size of the fields before the body.
     package static let headerByteCount = 9
 }
 

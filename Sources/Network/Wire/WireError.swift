@@ -10,15 +10,15 @@ package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
     case foreignCluster
     /// The sender is not in this node's cluster file, or is this node itself.
     case unknownSender(NodeID)
-    /// This node's cluster file has another name for the sender's number.
+    /// This node's cluster file gives the sender's node id a different name.
     case misnamedSender(NodeID)
-    /// The connection's certificate is that of another node.
+    /// The certificate on the connection belongs to a node other than the sender.
     case uncertified(NodeID)
-    /// The sender supports only this feature level, which is below the floor.
+    /// The sender's release is too old: its feature level is below `FeatureLevel.floor`.
     case oldRelease(NodeID, FeatureLevel)
-    /// A message from a node that has not said hello to this process yet, so its release and its shards are unknown. Its hello follows.
+    /// The sender's hello has not reached this process yet, so its release and its shards are unknown. The hello will follow.
     case noHello(NodeID)
-    /// The frame is for another node. An address in the sender's cluster file leads here by mistake.
+    /// The frame is addressed to another node. The sender's cluster file wrongly gives this node's address for that one.
     case misaddressed(to: NodeID)
     case tooLarge(byteCount: Int)
     case truncated

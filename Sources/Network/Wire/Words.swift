@@ -27,7 +27,7 @@ extension Ballot: WireCoded {
     }
 }
 
-/// Wire version 3 does not carry the feature level, so `floor` is assumed: the hello of a sender with a lower level is refused.
+/// Wire version 3 does not carry the feature level, so the reader assumes `floor`. That is safe: a sender with a lower level is refused.
 extension FeatureLevel {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         if version > WireVersion.first { bytes.writeLittleEndian(rawValue) }

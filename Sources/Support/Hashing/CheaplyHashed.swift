@@ -1,5 +1,5 @@
-/// A dictionary or set key that skips SipHash, which is safe since no client can choose its bits. SipHash takes 150 instructions for a
-/// number, and 30 for each byte of an array.
+/// A dictionary or set key that is hashed without SipHash, which takes 150 instructions for a number, and 30 for each byte of an array.
+/// This is safe from hash flooding, since no client can choose `hashedBits`.
 @usableFromInline package protocol CheaplyHashed: Hashable {
     var hashedBits: UInt64 { get }
 }

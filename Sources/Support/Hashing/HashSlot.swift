@@ -1,4 +1,4 @@
-/// The hash slots of Redis Cluster.
+/// Maps keys to the hash slots of Redis Cluster.
 package enum HashSlot {
     package static let count: Int = 16_384
 

@@ -1,7 +1,7 @@
 /// The checksum of one page of an SQLite file. It is part of the disk format, so it must never change.
 package enum PageChecksum {
     package static let pageBytes = 4096
-    /// A placeholder that no page has as its checksum.
+    /// A placeholder for an unknown checksum. No page has this checksum.
     package static let unknown: UInt32 = 0
 
     /// `bytes` is the whole page, and pages count from 1. The checksum of page 1 ignores the fields that a change of the journal mode

@@ -10,7 +10,7 @@ package enum SHA1 {
                 process(UnsafeRawBufferPointer(rebasing: whole[start..<start + 64]), &words, &state)
                 start += 64
             }
-            // The rest, a 1 bit, zeros, and the length in bits fill one or two blocks.
+            // Pad the input: its remaining bytes, a 1 bit, zeros, and its length in bits fill one or two blocks.
             var last = [UInt8](whole[start...]) + [0x80]
             last += [UInt8](repeating: 0, count: (120 - last.count) % 64)
             withUnsafeBytes(of: (UInt64(whole.count) * 8).bigEndian) { last += $0 }

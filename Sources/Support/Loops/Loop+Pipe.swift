@@ -23,7 +23,7 @@ extension Loop {
     }
 }
 
-/// Keeps both ends open for as long as any thread may write, also after the reading loop has ended.
+/// A pipe that keeps both ends open for as long as any thread may write to it, even after the reading loop has ended.
 private final class Pipe: Sendable {
     private let readEnd: Int32
     private let writeEnd: Int32
@@ -39,7 +39,7 @@ private final class Pipe: Sendable {
         close(writeEnd)
     }
 
-    /// Never blocks, since the pipe holds at most one byte.
+    /// Wakes the reading loop. It never blocks, since the pipe holds at most one byte.
     func writeByte() {
         var byte: UInt8 = 0
         _ = write(writeEnd, &byte, 1)

@@ -9,7 +9,6 @@ package final class Loop {
     package let index: Int
     package let eventLoop: any EventLoop
     private let inbox: Inbox
-    /// The loops that were sent work since they were last woken.
     private var loopsToWake: [Int] = []
     /// The batch that is being run. It is swapped with the inbox's array, so that both keep their capacity.
     private var batch: [@Sendable () -> Void] = []
@@ -30,7 +29,7 @@ package final class Loop {
         inbox.wakeIfNeeded()
     }
 
-    /// Posts work to another loop. Pass `byteCount` for payloads whose size nothing else limits.
+    /// Posts work to another loop. `byteCount` counts toward that loop's backlog: pass the payload's size unless something else limits it.
     package func post(to other: Int, byteCount: Int = 0, _ work: @escaping @Sendable () -> Void) {
         let (all, inbox) = (all, all.inboxes[other])
         inbox.state.withLock { state in
@@ -53,8 +52,8 @@ package final class Loop {
         runPostedWork()
     }
 
-    /// Runs the work that other loops have posted. Call this before handling any outside input: its sender may have had a reply from
-    /// another loop, and rely on what that loop posted before the reply.
+    /// Runs the work that other loops have posted. Call this before handling any input from outside: a client may have had a reply from
+    /// another loop, and expect to see the effects of the work that was posted before that reply.
     package func runPostedWork() {
         guard inbox.byteCount.load(ordering: .acquiring) > 0, batch.isEmpty else { return }
         var taken = batch
@@ -72,7 +71,7 @@ package final class Loop {
 }
 
 extension LoopSet {
-    /// Drops the work that is left once all loops have ended. That work may refer to this set, which would be a retain cycle.
+    /// Drops the work that is left once all loops have ended. That work may refer to this set, and would keep it alive in a retain cycle.
     package func discardPostedWork() {
         for inbox in inboxes { inbox.state.withLock { $0 = Inbox.State() } }
     }

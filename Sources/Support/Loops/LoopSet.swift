@@ -9,7 +9,7 @@ package final class LoopSet: Sendable {
     let backloggedLoopCount = Atomic(0)
     let backlogBytesMax: Int
 
-    /// A loop is behind once its inbox holds more than `backlogBytesMax`, and full at eight times as much.
+    /// A loop counts as behind once its inbox holds more than `backlogBytesMax`. The inbox is full at eight times that size.
     package init(_ eventLoops: [any EventLoop], backlogBytesMax: Int = 8 << 20) {
         self.eventLoops = eventLoops
         self.backlogBytesMax = backlogBytesMax
@@ -21,21 +21,21 @@ package final class LoopSet: Sendable {
     /// Whether any loop is behind. While one is, no loop should accept client requests.
     package var isAnyBehind: Bool { backloggedLoopCount.load(ordering: .relaxed) > 0 }
 
-    /// Whether that loop's inbox is full. If so, work that may be lost should be dropped instead of posted.
+    /// Whether the inbox of the loop at `index` is full. If so, the caller should drop work that may be lost, instead of posting it.
     package func isFull(_ index: Int) -> Bool { inboxes[index].byteCount.load(ordering: .relaxed) > 8 * backlogBytesMax }
 }
 
-/// A loop's queue of posted work. All senders share it, so that work never overtakes the work that caused it.
+/// A loop's queue of posted work. All senders share one queue, so that an item never runs before the item that caused it.
 final class Inbox: Sendable {
     struct State {
         var work: [@Sendable () -> Void] = []
         var wake: (@Sendable () -> Void)?
-        /// `wake` has been called, and the loop has not woken since.
+        /// Whether `wake` has been called, and the loop has not woken up yet.
         var isWaking = false
     }
 
     let state = Mutex(State())
-    /// The size of the queued work, which is 0 exactly if there is none. It changes only under the lock of `state`.
+    /// The size of the queued work in bytes; 0 only if the queue is empty. It changes only under the lock of `state`.
     let byteCount = Atomic(0)
 
     func wakeIfNeeded() {

@@ -6,7 +6,6 @@
 package struct MetricsText {
     package static let contentType = "text/plain; version=0.0.4; charset=utf-8"
 
-    /// A value with its labels.
     package struct Sample<Value: Sendable>: Sendable {
         package let value: Value
         fileprivate let labels: [(name: String, value: String)]
@@ -52,7 +51,7 @@ package struct MetricsText {
         for sample in samples { writeSample(name, sample.labels, sample.value) }
     }
 
-    /// A metric without samples is left out: its description alone would be of no use.
+    /// Writes a metric's `HELP` and `TYPE` lines, unless the metric has no samples.
     private mutating func writeHeader(_ name: String, _ kind: Kind, _ help: String, isEmpty: Bool) {
         guard !isEmpty else { return }
         text += "# HELP \(name) \(Self.escaped(help, quotes: false))\n# TYPE \(name) \(kind.rawValue)\n"

@@ -45,7 +45,6 @@ package final class ChildProcess: Sendable {
         }
     }
 
-    /// Ends the process with `kill -9`, and waits until it is gone.
     @discardableResult
     package func killAndWait() -> Ending? {
         signal(SIGKILL)
@@ -53,7 +52,7 @@ package final class ChildProcess: Sendable {
     }
 }
 
-/// Finds other programs, which may not be installed.
+/// Looks up other programs in `PATH`. They may not be installed.
 package enum Program {
     package static func path(of name: String) -> String? {
         let folders = (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin").components(separatedBy: ":")

@@ -4,7 +4,7 @@ import Glibc
 package struct Deadline {
     private let end: ContinuousClock.Instant?
 
-    /// With nil, the deadline never passes.
+    /// Creates a deadline `seconds` from now. With nil, it never passes.
     package init(_ seconds: Double?) { end = seconds.map { ContinuousClock.now + .seconds($0) } }
 
     package var isPast: Bool { end.map { ContinuousClock.now >= $0 } ?? false }

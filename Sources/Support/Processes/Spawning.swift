@@ -1,8 +1,6 @@
 package import Glibc
 
-/// Starts programs.
 package enum Spawning {
-    /// Where a program writes its standard output and standard error.
     package enum Output {
         /// Appended to a file, which is created if needed.
         case file(String)

@@ -3,14 +3,14 @@ import Synchronization
 
 /// Handles signals with a closure instead of their default action, which would end the process. A signal has one closure at a time.
 ///
-/// A dispatch source would lose a signal that comes before the source has registered itself.
+/// `DispatchSource` is not used, since it would lose a signal that arrives before its registration has finished.
 package struct WatchedSignals {
     package typealias Handler = @Sendable (Int32) -> Void
 
     private let numbers: [Int32]
 
     private static let handlers = Mutex<[Int32: Handler]>([:])
-    /// A signal handler may not lock or allocate. It writes the signal's number into this socket, which a thread reads.
+    /// The socket into which the signal handler writes the signal's number, for a thread to read. A handler may not lock or allocate.
     private static let descriptor: Int32? = startReader()
 
     /// `handler` is called on any thread. If the process has no free file descriptors, the signals keep their default actions.

@@ -5,7 +5,6 @@ import DecreeRows
 struct BitField: Hashable, Sendable {
     /// The position of its first bit in the value.
     var offset: UInt32 = 0
-    /// The number of bits.
     var width: UInt8 = 1
     var isSigned: Bool = false
 
@@ -73,17 +72,16 @@ struct BitField: Hashable, Sendable {
 struct BitFieldOperation: Hashable, Sendable {
     enum Action: UInt8, Sendable {
         case get = 0
-        /// The result is the previous number.
+        /// Sets the field, and returns its previous number.
         case set = 1
-        /// The result is the new number.
+        /// Adds to the field, and returns its new number.
         case add = 2
     }
 
-    /// What happens to a number that the field can't hold.
     enum Overflow: UInt8, Hashable, Sendable {
-        /// Only its lowest bits are stored.
+        /// Only the number's lowest bits are stored.
         case wrap = 0
-        /// The nearest number is stored.
+        /// The field's minimum or maximum is stored instead.
         case saturate = 1
         /// The field stays as it is, and the result is nil.
         case fail = 2

@@ -23,7 +23,6 @@ struct ReadBits: ReadOperation {
     }
 }
 
-/// Counts the bits that are 1.
 struct CountBits: ReadOperation {
     var key: Key = []
     var range = ValueRange()

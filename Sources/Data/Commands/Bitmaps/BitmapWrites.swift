@@ -120,7 +120,8 @@ struct CombineBits: WriteOperation {
         for source in sources { counts[source, default: 0] += 1 }
         return sources.flatMap { source -> [Key] in
             guard let count = counts.removeValue(forKey: source) else { return [] }
-            // Keep two copies of an XOR source that cancels out: its zeros may lengthen the result.
+            // An XOR source that occurs an even number of times cancels out. Keep two copies anyway, since its length may still lengthen
+            // the result.
             return operation == .xor && count % 2 == 0 ? [source, source] : [source]
         }
     }

@@ -2,7 +2,6 @@ import DecreeRows
 
 /// Bit operations on a value. Bit 0 is the highest bit of the first byte. Each `range` must be nonempty, and lie within the value.
 extension StringValue {
-    /// The number of bits that are 1.
     func countOfOnes(in range: Range<Int>) -> Int { chunks(in: range).reduce(0) { $0 + $1.bytes.countOfOnes(in: $1.bits) } }
 
     /// Returns the position of the first 1 bit if `isOne`, and otherwise of the first 0 bit.

@@ -9,7 +9,7 @@ package struct AwaitElements: ReadOperation, Hashable {
     /// When the client blocked, in microseconds. The leader serves the earliest one first.
     package var arrival: Int64
     package var awaited: Blocking.Awaited
-    /// Whether the client has already waited. If so, a key that changes to another type is ignored.
+    /// Whether the client has already waited. If so, it keeps waiting when a key changes to another type, instead of getting an error.
     package var hasWaited: Bool
 
     package init(keys: [Key] = [], arrival: Int64 = 0, awaited: Blocking.Awaited = .elements(.list), hasWaited: Bool = false) {
@@ -21,11 +21,11 @@ package struct AwaitElements: ReadOperation, Hashable {
 
     package init(_ blocking: Blocking, arrival: Int64) {
         self.init(keys: blocking.keys, arrival: arrival, awaited: blocking.awaited)
-        // A client that asks for the last entry is satisfied by any entry.
+        // A client that asks for the stream's last entry can be served as soon as there is any entry.
         if case .entries(let ids) = awaited { awaited = .entries(ids.map { $0 == .lastEntry ? .zero : $0 }) }
     }
 
-    /// Whether the leader made this request itself, for no particular client, only to decide which clients to wake.
+    /// Whether the leader made this request itself, to decide which clients to wake, instead of receiving it from a client.
     package var isLeadersOwnRequest: Bool { arrival == 0 }
 
     /// Whether serving the client consumes an element. A plain stream read leaves the entry for other clients.

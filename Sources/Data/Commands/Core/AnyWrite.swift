@@ -5,7 +5,7 @@ package final class AnyWrite: Sendable {
     package let operation: any WriteOperation
     package let code: OperationCode
     package let routedKeys: CommandKeys
-    /// The encoded size, including the group's time if the entry has one.
+    /// The encoded size, including the timestamp if the log entry has one.
     package let byteCount: Int
     package let hasTTL: Bool
     package let hasKeyPatterns: Bool

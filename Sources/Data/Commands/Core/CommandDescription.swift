@@ -53,7 +53,7 @@ package struct CommandDescription: Sendable {
         case sortedSet = "sorted-set"
     }
 
-    /// In lower case. The name of a subcommand is, for example, `client|setname`.
+    /// The command's name in lower case. A subcommand's name is, for example, `client|setname`.
     package let name: String
     /// The number of arguments, including the name. A negative number is a minimum: -3 means at least 3.
     package let arity: Int

@@ -7,16 +7,16 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case noSession = 4
     /// The session has already discarded the outcome of this sequence number; this attempt was not applied.
     case alreadyAnswered = 5
-    /// The session holds the maximum number of unanswered outcomes; this attempt was not applied.
+    /// The session already stores the maximum number of outcomes that its client has not received; this attempt was not applied.
     case sessionFull = 6
     /// The command sent before this one has not been applied, or a script's preconditions do not hold. This attempt was not applied.
     case outOfOrder = 7
     case notADecimal = 8
     case notFinite = 9
     case noSuchKey = 10
-    /// The table for `LCS` would be too large.
+    /// The values are too long for `LCS`: its dynamic programming table would be too large.
     case comparisonTooLarge = 11
-    /// A key has expired, but the log does not record that yet. The replica handles this failure itself.
+    /// A key has expired, but its removal is not in the log yet. The replica handles this failure itself.
     case expiryPending = 12
     case answersTooLarge = 13
     case noLibrary = 14
@@ -40,30 +40,30 @@ package enum CommandFailure: UInt8, Error, Hashable, Sendable {
     case keysElsewhere = 31
     /// A newer attempt to move the keys has superseded this one.
     case transferOutdated = 32
-    /// Keys can't move to a shard that has keys of its own.
+    /// The shard that should receive keys already has keys of its own.
     case shardNotEmpty = 33
     case notAHyperLogLog = 41
     /// The member at the center of a geospatial search does not exist.
     case noCenterMember = 42
     /// The read is too much work for the table's thread. The client's node sends it again, as a procedure.
     case needsProcedure = 43
-    /// The command is in the log, but will be applied later. This failure, `locked` and `takesLong` never reach clients.
+    /// The command is in the log, but will be applied later. Clients never see `deferred`, `locked` or `takesLong`.
     case deferred = 44
-    /// A deferred command holds one of the keys.
+    /// One of the keys is locked by an earlier command that has not finished.
     case locked = 45
     /// The read or transaction takes too long for the table's thread, and had no effect. It is retried on a view of the table.
     case takesLong = 46
     /// A cross-shard transaction conflicts with another command. Its coordinator retries.
     case conflict = 47
-    /// A cross-shard transaction holds one of the keys, and its decision is overdue.
+    /// One of the keys is locked by a cross-shard transaction whose commit or abort is overdue.
     case undecided = 48
-    /// No quorum of wall clocks agrees on the time for a clock reset.
+    /// A clock reset failed, because no quorum of the nodes' wall clocks agrees on the time.
     case clocksDisagree = 49
-    /// A split, a merge or another reset blocks a clock reset.
+    /// A clock reset can't start, because a split, a merge or another reset is in progress.
     case resetBlocked = 50
     /// The transaction can't run in steps, and would block all other keys of its shard for too long.
     case tooMuchWork = 51
-    /// Like `tooMuchWork`, but only because the transaction had to wait for its keys. If it is sent again, it runs at the leader.
+    /// Like `tooMuchWork`, but the transaction failed only because it had to wait for locked keys. A retry runs at the leader.
     case tooMuchWorkAfterWaiting = 52
 
     package var errorText: String {

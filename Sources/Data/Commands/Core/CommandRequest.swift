@@ -76,7 +76,7 @@ package final class CommandParser: Sendable {
             noun = "read"
         case .get, .keyspace, .reply: return
         }
-        // A procedure logs only the command's effects, which may be much smaller than the command.
+        // Don't limit a command that can run as a procedure: that logs only its effects, which may be much smaller than the command.
         guard byteCount > commandBytesMax, !parsed.hasProcedureFallback else { return }
         let bytesMax = parsed.operation is Restore ? restoredBytesMax : commandBytesMax
         guard byteCount > bytesMax else { return }
@@ -201,7 +201,6 @@ struct OptionWord {
 /// Reads a request's options from left to right. A missing operand is a syntax error.
 struct CommandOptions {
     let request: CommandRequest
-    /// The index of the next argument.
     private(set) var index: Int
 
     var hasMore: Bool { index < request.count }
@@ -214,7 +213,7 @@ struct CommandOptions {
         return true
     }
 
-    /// Takes the next argument if it is one of these words, and returns its value.
+    /// Takes the next argument if it is one of these words, and returns the value paired with that word.
     mutating func take<Value>(_ words: KeyValuePairs<StaticString, Value>) -> Value? { words.first { take($0.key) }?.value }
 
     /// Takes the next argument, to be matched in a `switch`. Returns nil at the end of the request.
@@ -232,7 +231,7 @@ struct CommandOptions {
     mutating func value() throws(RequestError) -> Bytes { try request.value(try next()) }
     mutating func key() throws(RequestError) -> Key { try request.key(try next()) }
 
-    /// Takes an integer. Throws `error` only if it is below `minimum`; a non-integer gets the usual error.
+    /// Takes an integer. Throws `error` if it is below `minimum`, and the usual error if it is not an integer.
     mutating func integer(from minimum: Int64, else error: String) throws(RequestError) -> Int64 {
         let number = try integer()
         guard number >= minimum else { throw RequestError(error) }

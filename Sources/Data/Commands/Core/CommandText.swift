@@ -6,7 +6,7 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
     package typealias StringLiteralType = String
     package typealias StringInterpolation = CommandText
 
-    /// The words of all commands. A nil ends a command.
+    /// The words of all commands, in order. A nil element marks the end of a command.
     private var words: [Bytes?] = []
 
     package static let bytesMax: Int = 4_000

@@ -20,7 +20,7 @@ package final class DataCommand: Sendable {
 }
 
 extension [DataCommand] {
-    /// The `commands` list of an operation that has only one command.
+    /// Returns a list with just this command, for an operation's `commands`.
     static func single(
         _ name: String, arity: Int, _ flags: [CommandDescription.Flag], keys: KeyPositions, _ group: CommandDescription.Group,
         categories: [CommandDescription.Category]? = nil, tips: [CommandDescription.Tip] = [], since: String, complexity: String = "O(1)",
@@ -34,7 +34,7 @@ extension [DataCommand] {
     }
 }
 
-/// What a request asks for.
+/// A parsed request: what to run, and how to reply.
 package enum ParsedCommand: Sendable {
     /// `GET`, the most frequent read, has its own fast path.
     case get(Key)
@@ -42,7 +42,7 @@ package enum ParsedCommand: Sendable {
     case write(AnyWrite, ReplyForm)
     /// Waits until data is available, and then runs the wrapped command. In a transaction or a script it does not wait.
     indirect case blocking(ParsedCommand, Blocking)
-    /// A read of all keys of a database. Each shard answers for its own keys.
+    /// A read of a database's whole keyspace. Each shard answers for its own keys.
     case keyspace(KeyspaceRead, Database, ReplyForm)
     /// An immediate reply that involves no shard.
     case reply(Reply)
@@ -78,15 +78,15 @@ package enum KeyspaceRead: Hashable, Sendable {
 package struct Blocking: Sendable {
     package enum Awaited: Hashable, Sendable {
         case elements(Collection.Kind)
-        /// For each key, an entry after this ID.
+        /// The client waits for an entry after one of these IDs, one for each key.
         case entries([StreamID])
-        /// An entry that this consumer group has not read.
+        /// The client waits for an entry that this consumer group has not read.
         case groupEntries(Bytes)
     }
 
     package let keys: [Key]
     package let awaited: Awaited
-    /// 0 waits forever.
+    /// How long to wait; 0 for no limit.
     package let timeoutMilliseconds: Int64
 }
 
@@ -125,7 +125,7 @@ package struct ReplyForm: Sendable {
         ReplyForm { if case .integers(let numbers) = $0 { make(numbers) } else { nil } }
     }
 
-    /// The form for an all-or-nothing operation.
+    /// Returns the form for a conditional write, which replies `applied` if its condition held, and otherwise `notApplied`.
     static func applied(_ applied: Reply, else notApplied: Reply) -> ReplyForm {
         ReplyForm { if case .set(let isApplied, _) = $0 { isApplied ? applied : notApplied } else { nil } }
     }
@@ -140,7 +140,7 @@ package struct ReplyForm: Sendable {
     static let okOrNull = ReplyForm { if case .set(let isApplied, _) = $0 { isApplied ? .ok : .null } else { nil } }
     static let oneOrZero: ReplyForm = .applied(.integer(1), else: .integer(0))
 
-    /// The cursor and the items of a scan.
+    /// The form of a scan's reply: the cursor and the items.
     static let page = ReplyForm {
         if case .page(let next, let items) = $0 { .array([.text(String(next)), .strings(items)]) } else { nil }
     }

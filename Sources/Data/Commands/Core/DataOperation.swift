@@ -3,7 +3,7 @@ package import DecreeRows
 /// The operation behind one or more related Redis commands. A conforming type holds the operands, and defines in one file how they are
 /// parsed and encoded, which of them are keys, and how the client is answered. `Catalog` lists all such types.
 package protocol DataOperation: Equatable, Sendable {
-    /// The commands whose requests become this operation.
+    /// The Redis commands that are parsed into this operation.
     static var commands: [DataCommand] { get }
 
     var code: OperationCode { get }
@@ -14,23 +14,24 @@ package protocol DataOperation: Equatable, Sendable {
     /// Passes each operand to `coder`, in encoding order. Encoding, decoding, the size and the keys are all derived from this method.
     mutating func operands(_ coder: inout OperandCoder)
 
-    /// One blank value for each code, for an operation whose `code` depends on its operands. Decoding starts from these values.
+    /// A default-initialized value for each `code` that the operation can have. Decoding starts from these values.
     var variants: [Self] { get }
 
     /// Patterns for additional keys that the operation reads. The first `*` of each matches any bytes.
     var keyPatterns: [Bytes] { get }
 
-    /// Whether the operation must run as a procedure. Either it is too much work for the table's thread, or it would enter the log but
-    /// calls C library functions such as `sin`, whose results differ between machines.
+    /// Whether the operation must run as a procedure (on the leader, which logs only its effects). Either it is too much work for the
+    /// table's thread, or it is a write that calls C functions such as `sin`, whose results differ between machines.
     var needsProcedure: Bool { get }
 
-    /// Whether the leader can run the request as a procedure. It does so for `needsProcedure`, or if the group's feature level is too low.
+    /// Whether the leader can run the request as a procedure. It does so if `needsProcedure` is true, or the shard's feature level is too
+    /// low for the operation.
     var hasProcedureFallback: Bool { get }
 
-    /// Whether the size of the outcome is independent of the rows.
+    /// Whether the outcome's size is independent of what the rows hold.
     var hasShortAnswer: Bool { get }
 
-    // These are derived from `operands`. They are requirements so that they are specialized for each type, without generic calls.
+    // These are derived from `operands`. They are protocol requirements so that the compiler specializes them for each type.
     var routedKeys: CommandKeys { get }
     var byteCount: Int { get }
     func writeOperands(to writer: inout ByteWriter, withFirstKey: Bool)
@@ -41,13 +42,13 @@ package protocol DataOperation: Equatable, Sendable {
 package protocol ReadOperation: DataOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome
 
-    /// The variant of this read that a script runs.
+    /// This read, adjusted to how it must behave when a script calls it.
     var inScript: Self { get }
 
-    /// Whether the work is roughly proportional to the operands and to the bytes read. Only then can a byte budget bound the read's time on
-    /// the event loop.
+    /// Whether the read's CPU time is roughly proportional to its operands and to the bytes that it reads. Only such a read may run on the
+    /// event loop, where a byte budget bounds its time.
     var isLinear: Bool { get }
-    /// Whether the operands alone show that the read is too much work for the table's thread.
+    /// Whether the read is too much work for the table's thread, judging by its operands alone.
     var isLong: Bool { get }
 }
 
@@ -66,7 +67,7 @@ package protocol WriteOperation: DataOperation {
     var onlyAdds: Bool { get }
     /// The type-erased form in which the write is passed around.
     var erased: AnyWrite { get }
-    /// Encodes the part of an entry that follows its kind and its first key.
+    /// Encodes the rest of the log entry, after the kind byte and the first key, which the caller has written.
     func writeRest(to writer: inout ByteWriter)
     /// Decodes what `writeRest` encoded. It is called on one of the `variants`.
     func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> AnyWrite
@@ -82,35 +83,39 @@ package protocol WriteOperation: DataOperation {
     /// Whether the write only removes data. A leader accepts such a write even while a disk is full.
     var onlyRemoves: Bool { get }
 
-    /// Whether the answer may have many elements. If it can't be delivered, the changes are dropped, or a pop would lose the elements.
+    /// Whether the answer may have many elements. If such an answer is too large to deliver, the write's changes are discarded: otherwise a
+    /// pop would lose the elements.
     var mayAnswerManyElements: Bool { get }
 
-    /// Whether `proceed` changes the same elements as `apply`, from feature level 7 on. Scripts see the result of `apply`.
+    /// Whether running in steps (`proceed`) changes the same elements as `apply`, from feature level 7 on. This matters for a script, which
+    /// has seen the result of `apply`.
     var hasSameEffectInSteps: Bool { get }
 
     /// Whether the write removes keys that it does not name.
     var isFlush: Bool { get }
 
-    /// Whether the write may share a log entry with others: it has one key, and its operands bound its work and its answer. Existing logs
-    /// may hold such entries, so this must never change to false for an operation, and may change to true only with a new feature level.
+    /// Whether the write may be batched with others in one log entry. It must have one key, and its work and answer must be bounded by its
+    /// operands. Existing logs may hold such entries, so this must never change to false for an operation, and may change to true only with
+    /// a new feature level.
     var isShort: Bool { get }
 
-    /// The key of the string that the write changes, if the write takes only microseconds once that key is in memory.
+    /// The key of the string that the write changes, if the write takes only microseconds with that key in memory; otherwise nil.
     var inlineKey: Key? { get }
 
     /// Returns a write that puts back what `outcome` popped, for a blocked client that disconnected in the meantime.
     func undoing(_ outcome: Outcome) -> (any WriteOperation)?
 
-    /// The equivalent Redis command, as a client would send it to the keys' database. `decree sql` shows it.
+    /// The equivalent Redis command, as a client would send it after selecting the keys' database. `decree sql` shows it.
     var redisCommand: CommandText { get }
 
     /// The text that `decree inspect` shows for the write.
     func text(_ quoted: Quoting) -> String
 }
 
-/// A write whose changes can be expressed as writes of feature level 2. A procedure logs those instead of the operation.
+/// A write whose result can be computed first, and then stored by simpler writes of feature level 2. A procedure logs those simpler writes.
 package protocol ComputedWrite: WriteOperation {
-    /// Whether a procedure may log the operation itself if that is shorter than its effects. It must be fast, and agree on all machines.
+    /// Whether a procedure may log this operation instead of its effects, if that is shorter. The operation must then be fast, and give the
+    /// same result on all machines.
     var mayReplaceEffects: Bool { get }
 
     func effects(on rows: some ReadableRows, in context: OperationContext) throws -> (outcome: Outcome, writes: [any WriteOperation])
@@ -126,16 +131,17 @@ package protocol SplitsByShard: DataOperation {
 
 /// Identifies an operation in the encoding. A released number never changes its meaning.
 package struct OperationCode: Sendable {
-    /// The kind; reads and writes are numbered separately. Collection operations share one kind, and this is their number within it.
+    /// The operation's number in the encoding. Reads and writes are numbered separately. All collection operations share one kind byte,
+    /// which this number follows.
     package let number: UInt8
     package let isCollection: Bool
     /// The feature level that a group needs for the operation. An older replica would halt on it.
     package let level: UInt16
-    /// Whether the leader adds the group's time to the entry.
+    /// Whether the leader adds the shard's current time to the log entry.
     package let hasTime: Bool
-    /// Whether the leader limits the work of the entry, from feature level 3 on.
+    /// Whether the write may be split into steps. If so, the leader gives its entry a work limit, from feature level 3 on.
     package let takesSteps: Bool
-    /// How the ledger's `log_writes` view decodes the operands, for a kind that no migration covers
+    /// The steps by which the ledger's SQL view `log_writes` decodes the operands. Needed only for an operation that no migration describes
     /// (`migrations/ledger/V0006_log_writes.sql`).
     package var viewSteps: StaticString = ""
     /// Whether the operation holds its strings as `PackedStrings`. This does not affect the encoding.
@@ -159,19 +165,19 @@ package struct OperationCode: Sendable {
 
 /// The inputs that an operation may use besides its operands and the rows.
 package struct OperationContext {
-    /// The slot of the entry; 0 outside of the log.
+    /// The slot of the command's log entry; 0 for a command that runs outside the log.
     let slot: UInt64
-    /// The group's time, which may be later than the rows' time. It is used only to report TTLs and idle times.
+    /// The shard's current time, which may be later than the rows' `time`. It is used only to report TTLs and idle times.
     let now: UInt64
-    /// The maximum length of a value that any command creates. A cluster's own limit is lower, and is passed as an operand.
+    /// The fixed upper limit on the length of a value. The cluster's configured limit is lower, and reaches a command as an operand.
     let valueBytesMax: Int
     /// Whether the entry was proposed below feature level 3, and so must give the same result as in release 0.2.0
     /// (docs/internals/sizes.md).
     let isBelowLevel3: Bool
     package var rules: EntryRules
-    /// The entry's own limit on the size of its answer; `Int.max` if it has none.
+    /// The limit on the answer's size that the log entry specifies; `Int.max` if it specifies none.
     let answerBytesMax: Int
-    /// The limit on the answer's size. A command whose answer can be much larger than its request spends from a copy of it.
+    /// The bytes that the answer may use. A command whose answer can be much larger than its request copies this, and spends from the copy.
     package var budget: AnswerBudget = .unlimited
 
     /// Whether the rules of feature level 4 or later apply. If not, the result must match that of release 0.3.0.
@@ -227,7 +233,7 @@ extension ReadOperation {
 }
 
 extension WriteOperation {
-    /// A collection is deleted with its last element, so the operation's own event precedes `del`.
+    /// Removing a collection's last element deletes its key, so the operation's own event is followed by `del`.
     package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
     package var computed: (any ComputedWrite)? { nil }
     package var onlyRemoves: Bool { false }
@@ -245,7 +251,7 @@ extension WriteOperation {
         try apply(to: &rows, in: context)
     }
 
-    /// The keyspace notifications of a write applied at `time`. Hash fields get a different event if their TTL has passed by then.
+    /// Returns the keyspace notifications of this write, applied at `time`. A hash field that has expired by then gets a different event.
     package func events(of key: Key, isRemoved: Bool, at time: UInt64) -> [KeyEvent] {
         let write = changedHashKey == nil ? self : anchored(at: time, zeroingPast: true)
         return isRemoved ? write.events(forRemoved: key) : write.events(for: key)

@@ -3,18 +3,18 @@ package import DecreeRows
 /// The feature level whose rules a command follows. The command's entry records it, so that replicas of all releases get the same result
 /// (docs/internals/sizes.md). The raw values are part of the log format.
 package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
-    /// The entry has no `mark` byte. Either it is older than level 4, or its kind of command has no answer limit, such as `SET` or `DEL`.
+    /// The entry does not record its rules. Either it is older than level 4, or its command has no answer limit, such as `SET` or `DEL`.
     case unmarked = 3
-    /// Small collections keep their order, and scans return fuller pages.
+    /// Level 4: small collections keep their insertion order, and scans return fuller pages.
     case fourth = 4
-    /// Commands have an `AnswerBudget`, and ranges include names that continue after 0xFF bytes.
+    /// Level 5: commands have an `AnswerBudget`, and a prefix range also includes names that continue with many 0xFF bytes.
     case fifth = 5
-    /// Marks a long transaction that the leader has approved, from level 8 on. It follows the `fifth` rules, under which no replica refuses
-    /// it, but lists keys by the `eighth` rules.
+    /// Not a feature level: marks a long transaction that the leader has approved, from level 8 on. The transaction follows the level 5
+    /// rules, under which no replica refuses it as too much work, except that it lists keys as level 8 does.
     case unrefusable = 6
-    /// Scans, random keys and flushes use the key and database indexes. A script's long pop from a list or a sorted set runs in steps.
+    /// Level 7: scans, random keys and flushes use the key and database indexes. A script's long list or sorted set pop runs in steps.
     case seventh = 7
-    /// Scans and random keys leave out keys that have expired, and a consumer group's lag leaves out trimmed entries.
+    /// Level 8: scans and random keys omit expired keys, and a consumer group's lag does not count trimmed entries.
     case eighth = 8
 
     /// The rules for commands that run outside the log.
@@ -36,7 +36,7 @@ package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
         self.init(rawValue: mark)
     }
 
-    /// Whether commands find this database's rows through an index. The first database has none, since it would slow down most inserts.
+    /// Whether commands find this database's rows through an index. Database 0 has no index, since one would slow down most inserts.
     package func usesIndex(of database: Database) -> Bool { self >= .seventh && database != .first }
 
     package var hidesExpiredKeys: Bool { self >= .eighth || self == .unrefusable }

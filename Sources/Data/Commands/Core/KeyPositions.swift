@@ -2,21 +2,21 @@
 package struct KeyPositions: Hashable, Sendable {
     package typealias Access = CommandDescription.KeyAccess
 
-    /// A range of keys that the command accesses in the same way. A negative `last` counts from the end.
+    /// A range of argument positions whose keys the command accesses in the same way. A negative `last` counts from the end.
     package struct Run: Hashable, Sendable {
         package let first: Int
         package let last: Int
         package let step: Int
         package let access: [Access]
-        /// The argument at `first` is the number of keys, and they follow.
+        /// Whether the argument at `first` is a key count (`numkeys`), followed by that many keys.
         package var isCounted: Bool = false
-        /// The keys are the first half of what follows the word `STREAMS`.
+        /// Whether the keys are the first half of the arguments after the word `STREAMS`, as in `XREAD`.
         package var isAfterStreams: Bool = false
     }
 
     package let runs: [Run]
 
-    // The runs at fixed positions. Clients find the other keys through the `movablekeys` flag and each run's description.
+    // The ranges at fixed positions. Clients learn of the other keys from the `movablekeys` flag and the key specifications.
     private var fixedRuns: [Run] { runs.filter { !$0.isCounted && !$0.isAfterStreams } }
     package var first: Int { fixedRuns.first?.first ?? 0 }
     package var last: Int { fixedRuns.last?.last ?? 0 }

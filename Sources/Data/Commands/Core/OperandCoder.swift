@@ -11,13 +11,14 @@ package import DecreeRows
 package struct OperandCoder {
     fileprivate enum Task: Equatable {
         case write, read
-        /// The passes of the collection layout: count the items of the three lists, write one list, or decode operands from all three.
+        /// The passes of the collection layout. `count` counts the items of the three lists, each `write…` encodes one list, and
+        /// `assignDecoded` assigns the decoded items to the operands.
         case count, writeKeys, writeNumbers, writeStrings, assignDecoded
         case collect, summarize, findKeyUses
         case anchor(time: UInt64, zeroesPast: Bool)
     }
 
-    /// The keys and strings that a task collects, or distributes to the operands.
+    /// The keys and strings that are collected from the operands, or that decoding assigns to them.
     fileprivate struct Lists {
         var keys: [Key] = []
         var strings: [Bytes] = []
@@ -28,14 +29,14 @@ package struct OperandCoder {
 
     fileprivate var task: Task
     private let isCollection: Bool
-    // These are optional because each command is visited several times, and even an unused empty array would cost an ARC release.
+    // These are optional because each command is visited several times, and releasing even an unused empty array would cost time.
     fileprivate var writer: ByteWriter?
     fileprivate var lists: Lists?
     /// The input being decoded. For `assignDecoded` it holds only the numbers.
     fileprivate var reader = ByteReader(UnsafeRawBufferPointer(start: nil, count: 0))
-    /// The key at the front of the entry. Nil once it has been visited.
+    /// The entry's first key, which is stored apart from the other operands. Nil once it has been visited.
     fileprivate var firstKey: Key?
-    /// For each list, the number of items that the `count` pass has seen, or the `assignDecoded` pass has assigned.
+    /// The position in each list: how many items the `count` pass has seen, or the `assignDecoded` pass has assigned.
     fileprivate var itemCounts: (keys: Int, numbers: Int, strings: Int) = (0, 0, 0)
     fileprivate var byteCount: Int = 0
     fileprivate var hasTTL: Bool = false
@@ -147,7 +148,7 @@ package struct OperandCoder {
         }
     }
 
-    /// Visits an optional number at the end of the numbers. Only for the collection layout.
+    /// Visits an optional last number. Only for the collection layout.
     mutating func trailingNumber(_ value: inout Int64?) {
         if task == .assignDecoded { value = try? reader.read(Int64.self) } else if var present = value { number(&present) }
     }
@@ -192,7 +193,7 @@ package struct OperandCoder {
         guard isDecoding else {
             if task == .write { writer?.writeVarint(UInt64(items.count)) }
             if task == .summarize, !isCollection { byteCount += 3 }
-            // Visit copies of the items, so that a shared array is not copied on write.
+            // Visit a copy of each item. Passing the items `inout` would make Swift copy a shared array.
             for var item in items { operands(&self, &item) }
             return
         }
@@ -277,14 +278,13 @@ package enum CommandKeys: Hashable, Sendable {
     package var first: Key? { if case .one(let key) = self { key } else { all.first } }
 }
 
-/// The facts gathered in one pass over the operands.
 struct OperandSummary {
     let keys: CommandKeys
     let byteCount: Int
     let hasTTL: Bool
 }
 
-/// Members derived from `operands`.
+/// The default implementations that are derived from `operands`.
 extension DataOperation {
     private func lists(for task: OperandCoder.Task) -> OperandCoder.Lists {
         var copy = self
@@ -309,7 +309,7 @@ extension DataOperation {
 
     package var keyUses: [KeyUse] { lists(for: .findKeyUses).uses }
 
-    /// The keys by which the operation is routed, including the ends of each `KeyPattern`.
+    /// The keys by which the operation is routed. For a `KeyPattern`, they include the two keys that stand for its matches.
     package var routedKeys: CommandKeys { summary.keys }
 
     /// Whether the operation reads keys that it does not name.
@@ -333,7 +333,7 @@ extension DataOperation {
         return (lists.keys, lists.packed.map(Array.init) ?? lists.strings)
     }
 
-    /// Encodes the operands, which follow the code.
+    /// Encodes the operands. The caller has already written the operation's code.
     package func writeOperands(to writer: inout ByteWriter, withFirstKey: Bool) {
         var copy = self
         var coder = OperandCoder(code.isCollection ? .count : .write, code)
@@ -348,7 +348,7 @@ extension DataOperation {
         if code.isCollection {
             write(.writeKeys, count: coder.itemCounts.keys)
             write(.writeNumbers, count: coder.itemCounts.numbers)
-            // Packed strings write their own count.
+            // `PackedStrings` writes its own count.
             write(.writeStrings, count: code.packsStrings ? nil : coder.itemCounts.strings)
         }
         if let filled = coder.writer.take() { writer = filled }

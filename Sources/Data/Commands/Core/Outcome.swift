@@ -15,7 +15,6 @@ package enum Outcome: Hashable, Sendable {
     case type(String?)
     /// The outcome of each command of a transaction. Nil if a watched key has changed.
     case transaction([Outcome]?)
-    /// Nested outcomes.
     case items([Outcome])
     /// The command was applied, and changed nothing.
     case failed(CommandFailure)
@@ -24,7 +23,7 @@ package enum Outcome: Hashable, Sendable {
     package static let bytesMax: Int = 64 << 20
     /// How far an answer may exceed `bytesMax` if it holds a value of the maximum length.
     package static let overshootBytesMax: Int = 128 << 10
-    /// The maximum total size of the answers of a transaction that writes. Every replica keeps them for a retry.
+    /// The maximum total size of a writing transaction's answers. Every replica stores them, in case the client retries.
     package static let transactionBytesMax: Int = 8 << 20
 
     package static func values(_ strings: [Bytes?]) -> Outcome { .values(StringList(strings)) }
@@ -37,7 +36,7 @@ struct BoundedAnswer {
 
     init(expecting count: Int = 0) { strings = StringList.Builder(expecting: count) }
 
-    /// The bytes that a value counts toward the limit. They are capped, so that the longest value still fits together with its field or ID.
+    /// Returns how many bytes a value adds to an answer. It is capped, so that the longest value still fits along with its field or ID.
     static func byteCount(of valueBytes: Int) -> Int { min(valueBytes, Outcome.bytesMax - Outcome.overshootBytesMax) + 16 }
 
     var isTooLong: Bool { byteCount > Outcome.bytesMax }
@@ -160,7 +159,7 @@ extension Outcome: ByteForm {
         guard depth < depthMax else { throw .malformed("answers in answers") }
         return try reader.readList { (reader) throws(CodingError) in
             let outcome = try Outcome(from: &reader, depth: depth + 1)
-            // `transaction(nil)` may be nested, since it also represents a null array.
+            // Reject a transaction within a transaction. `transaction(nil)` is allowed there, since it also represents a null array.
             if case .transaction(_?) = outcome { throw .malformed("a transaction in another one") }
             return outcome
         }

@@ -6,7 +6,7 @@ package struct RequestKeys {
     package private(set) var uses: [KeyUse] = []
     /// Patterns for additional keys that the request reads.
     package private(set) var patterns: [Bytes] = []
-    /// The key flags for the first `uses`: those found from the key positions in the command's description.
+    /// The key flags of the leading `uses`, which were found from the key positions in the command's description.
     private var describedFlags: [[KeyPositions.Access]] = []
 
     /// Returns Redis's key flags for `uses[index]`.
@@ -17,7 +17,7 @@ package struct RequestKeys {
     }
 
     /// Finds a request's keys. `command` is nil for a command that the gateway defines. If options determine the keys, they are taken from
-    /// the parsed operation. A request that fails to parse never runs, so the description's positions suffice for it.
+    /// the parsed operation. If parsing fails, the description's key positions are used: such a request never runs anyway.
     package init(_ description: CommandDescription, _ command: DataCommand?, _ arguments: Arguments) {
         let runs = description.keys.runs.filter { !$0.access.contains(.notKey) }
         let isVariable = runs.contains { $0.access.contains(.variable) || $0.isAfterStreams }

@@ -7,7 +7,7 @@ package enum TimeToLive: Hashable, Sendable {
     case unchanged
     /// Milliseconds of log time, relative to the command. If this is 0 or less, the key is deleted immediately.
     case milliseconds(Int64)
-    /// In milliseconds since 1970.
+    /// The key or field expires at this time, in milliseconds since 1970.
     case until(Int64)
 
     /// Returns the expiry of a key written at `time`, or nil if it would already have expired.

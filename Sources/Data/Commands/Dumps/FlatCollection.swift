@@ -60,7 +60,7 @@ extension FlatCollection<[Bytes]> {
 }
 
 extension FlatCollection {
-    /// Whether `value` would be valid. It checks that without building the value.
+    /// Whether the numbers and strings form a valid collection. This is cheaper than building `value` to find out.
     var isValid: Bool {
         var reader = FlatStreamReader<Strings.SubSequence>(numbers: numbers[...], strings: strings[...])
         return kind == .stream ? (try? reader.validateStream()) == true : countsMatch && !strings.isEmpty
@@ -93,11 +93,10 @@ extension FlatCollection {
     }
 }
 
-/// Decodes a stream from the numbers and strings of a `FlatCollection`.
 struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSequence == Strings {
     var numbers: ArraySlice<Int64>
     var strings: Strings
-    /// If not nil, consumers are returned without their pending entries, and each consumer's undecoded numbers are appended here.
+    /// Set this to an empty array to skip decoding pending entries. Each consumer's undecoded numbers for them are then appended here.
     var skippedPendingNumbers: [ArraySlice<Int64>]?
 
     static var numbersPerDelivery: Int { 4 }

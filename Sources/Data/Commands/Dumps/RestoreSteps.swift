@@ -61,7 +61,8 @@ struct RestoreSteps {
         }
     }
 
-    /// Adds a stream's entries, then in phase 2 its pending ones. `progress.numbers` holds the next entry's offsets in numbers and strings.
+    /// Adds a stream's entries, and then in phase 2 its groups' pending entries. `progress.numbers` holds the next entry's offsets in the
+    /// collection's `numbers` and `strings`.
     private func addEntries(to stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
         let starts = progress.numbers.map { Int(clamping: $0) }
         var reader = Reader(

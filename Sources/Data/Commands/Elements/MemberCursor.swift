@@ -7,15 +7,15 @@ import DecreeRESP
 /// that parses the request converts both ways, so log entries and messages are the same in every release.
 struct MemberCursor {
     private static let bucketShift: UInt64 = 24
-    /// The upper bound of a bucket cursor, since Lua prints only 14 digits. Larger cursors are full hashes, as in releases up to 0.3.0.
+    /// The number of buckets; it is small because Lua prints only 14 digits. A larger cursor is a full hash, as up to release 0.3.0.
     private static let bucketCount: UInt64 = 1 << 40
     /// The minimum page size. It is very unlikely that more members than this share a bucket.
     private static let pageSizeMin: Int64 = 3
 
-    /// The lowest hash of the page.
+    /// The member hash at which the page starts.
     let hash: UInt64
-    /// Whether the cursor is a bucket. A scan that uses full hashes keeps using them: an older node restarts the scan when given a bucket,
-    /// so a scan that alternates between releases would never end.
+    /// Whether the cursor is a bucket, and not a full hash. A scan that began with full hashes keeps them: an older node restarts the scan
+    /// when given a bucket, so a scan that alternated between old and new nodes would never end.
     private let isBucket: Bool
 
     init(_ number: UInt64) {
@@ -33,7 +33,8 @@ struct MemberCursor {
             guard next != 0 else { return ReplyForm.page.reply(to: outcome) }
             let bucket = (next - 1) >> Self.bucketShift
             guard isBucket, bucket > hash >> Self.bucketShift else {
-                // If one bucket fills the page, only a full hash can advance the scan. Fail if that hash would be mistaken for a bucket.
+                // The whole page lies in one bucket, so only a full hash can advance the scan. Fail if that hash is small enough to be
+                // mistaken for a bucket.
                 return next >= Self.bucketCount
                     ? ReplyForm.page.reply(to: outcome) : .error("ERR too many members have nearly the same hash: scan with a larger COUNT")
             }

@@ -43,7 +43,7 @@ struct MemberOrder {
 
     /// Removes an entry, and decrements the positions of the members that were added later.
     mutating func remove(at index: Int) {
-        // The two digits of a position compare as one number.
+        // Read the position's two digits as one 16-bit number, which sorts as the position does.
         let removed = Int(text[index * Self.entryBytes + 3]) << 8 | Int(text[index * Self.entryBytes + 4])
         text.removeSubrange(index * Self.entryBytes..<(index + 1) * Self.entryBytes)
         let count = count
@@ -59,7 +59,7 @@ struct MemberOrder {
         }
     }
 
-    /// Sets `indexes[position]` to each member's index. Returns false unless each position occurs once: `text` may come from another node.
+    /// Sets `indexes[position]` to each member's index. Returns false if `text`, which may come from another node, repeats a position.
     func fill(indexes: UnsafeMutableBufferPointer<Int16>) -> Bool {
         guard indexes.count == count else { return false }
         indexes.initialize(repeating: -1)
@@ -85,8 +85,8 @@ struct MemberOrder {
 }
 
 extension OpenCollection {
-    /// Counts a new field or member and adds it to the order, before its element is written. A collection that grows too large loses its
-    /// order for good.
+    /// Counts a new field or member, and adds it to the insertion order. Call this before writing its element. A collection that grows too
+    /// large loses its order permanently.
     mutating func registerNewMember(at subkey: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws {
         defer { header.count += 1 }
         if header.count == 0, context.isAtLeastLevel4 { header.order = [] }
@@ -105,7 +105,7 @@ extension OpenCollection {
         header.order = order.text
     }
 
-    /// Removes a member from the order. An order that lacks the member is dropped.
+    /// Removes a member from the insertion order. If the order does not list the member, the whole order is discarded.
     mutating func removeFromOrder(_ subkey: Bytes, in rows: some ReadableRows) throws {
         guard header.order?.isEmpty == false, let text = header.order.take() else { return }
         var order = MemberOrder(text: text)

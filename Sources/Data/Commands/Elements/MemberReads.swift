@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Returns the number of elements that clients see.
+/// Returns a collection's size, as clients see it.
 struct Count: ReadOperation {
     var key: Key = []
     var kind: Collection.Kind = .hash
@@ -40,7 +40,7 @@ struct Count: ReadOperation {
 struct MemberScan: ReadOperation {
     var key: Key = []
     var kind: Collection.Kind = .hash
-    /// The lowest hash of the page.
+    /// The member hash at which the page starts.
     var cursor: UInt64 = 0
     var count: Int64 = 10
     var omitsValues: Bool = false
@@ -129,7 +129,7 @@ struct RandomMembers: ReadOperation {
     var key: Key = []
     var kind: Collection.Kind = .hash
     var seed: UInt64 = 0
-    /// A negative count allows the same member several times.
+    /// How many members to return. A negative count allows the same member several times.
     var count: Int64 = 1
     var withValues: Bool = false
     /// Whether the request had no count, so that the outcome is a single value.

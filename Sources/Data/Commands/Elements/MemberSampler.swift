@@ -16,7 +16,7 @@ struct MemberSampler {
     private let expiredSubkeys: Set<Bytes>
     private let withValues: Bool
     private var random: SplitMix64
-    /// All members, cached if there are few in total, few unexpired ones, or few relative to the number of draws.
+    /// A cache of all members. It is filled only if reading them all is cheaper than sampling: few are unexpired, or there are many draws.
     private var cachedMembers: [Element]?
     private var readsAllMembers: Bool {
         collection.count <= Self.fullReadCountMax || expiredSubkeys.count > Int(clamping: collection.count / 2)
@@ -35,7 +35,7 @@ struct MemberSampler {
             return all.isEmpty ? nil : all[random.number(below: all.count)]
         }
         let width = UInt64.max / collection.count * Self.membersPerWindow
-        // Bound the retries: a collection with a wrong count may have no members to find.
+        // Limit the retries, since a collection whose stored count is wrong may have no members at all.
         for _ in 0..<10_000 {
             let start = random.next()
             let position = random.number(below: Self.positionsPerWindow)
@@ -55,12 +55,13 @@ struct MemberSampler {
     mutating func drawWithReplacement(_ count: Int, from rows: some ReadableRows, in context: OperationContext) throws -> [Element]? {
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget = context.budget
-        // Read all members once, since each draw would otherwise read dozens.
+        // With this many draws, read all members once. Otherwise each draw would read dozens of them.
         if context.rules >= .fifth, isLargeFraction(count) { cachedMembers = try all(from: rows, toDraw: count, budget) }
         var drawn: [Element] = []
         var byteCount = 0
         while drawn.count < count, let element = try next(from: rows) {
-            // Older releases get the same result without this check: their remaining draws read nothing, or exhaust any `WorkLimit`.
+            // Stop once the answer is too large. Older releases lack this check but get the same result: their remaining draws either read
+            // nothing, or exhaust any `WorkLimit`.
             byteCount += BoundedAnswer.byteCount(of: Self.byteCount(of: element) - Self.overheadBytesPerValue)
             guard byteCount <= Outcome.bytesMax else { return nil }
             try budget.spend(Self.byteCount(of: element))
@@ -98,7 +99,7 @@ struct MemberSampler {
         overheadBytesPerValue + MemberSubkey.memberLength(element.subkey) + element.value.count
     }
 
-    /// Reads all unexpired members. For each, it charges `budget` with that member's expected share of `count` draws.
+    /// Reads all unexpired members. It charges `budget` with the expected size of `count` draws, member by member.
     private func all(from rows: some ReadableRows, toDraw count: Int = 0, _ budget: AnswerBudget = .unlimited) throws -> [Element] {
         var budget = budget
         var all: [Element] = []

@@ -4,13 +4,13 @@ import DecreeRows
 struct OpenCollection {
     let key: [UInt8]
     var header: Collection
-    /// A lower bound on a sorted set's entries. Without it, each removal would rescan the entries that the same command already removed.
+    /// No entry of the sorted set sorts below this. Searches start here, to skip the entries that this command has already removed.
     var entryLowerBound: [UInt8] = []
     /// Sorted set changes that `writeHeader` still has to apply to the rank boundaries.
     var deferredRankChanges: [RankIndex.Change] = []
-    /// Whether any field TTL has changed. If so, the hash's `details` are only a lower bound on the earliest expiry until `writeHeader`.
+    /// Whether any field TTL has changed. If so, the earliest expiry in the hash's `details` may be too early until `writeHeader`
+    /// recomputes it.
     var hasChangedFieldTTLs: Bool = false
-    /// Whether the key has no row yet.
     private let isNew: Bool
     private var isChanged = false
 
@@ -38,7 +38,8 @@ struct OpenCollection {
         isNew = true
     }
 
-    /// Opens a collection that is built over several steps. The key keeps its value, which may be one of the sources, until `storeDraft`.
+    /// Opens a draft: a collection that is built over several steps. Until `storeDraft`, the key keeps its old value, which may be an
+    /// input.
     init(draft progress: WriteProgress, _ kind: Collection.Kind, for key: Key, in rows: inout some Rows) {
         self.key = key
         header = progress.draft ?? Collection(kind: kind, id: rows.reserveCollectionID())
@@ -140,7 +141,7 @@ struct ElementPages {
 
     static let firstPageSize = 32
     private static let pageSizeMax = 1024
-    /// The approximate maximum size of a page, assuming that its elements are as large as those of the previous page.
+    /// The approximate maximum size of a page in bytes. It is estimated from the size of the previous page's elements.
     private static let bytesMax: Int = 4 << 20
 
     init(_ range: ElementRange, of collection: Collection, expected: Int = firstPageSize) {

@@ -13,7 +13,7 @@ struct Popped {
 }
 
 extension Popped {
-    /// Returns nil unless `outcome` is that of a pop from one of `keys`.
+    /// Decodes the outcome of a pop from one of `keys`. Returns nil for any other outcome.
     init?(_ outcome: Outcome, from keys: [Key]) {
         guard case .items(let parts) = outcome, parts.count == 2, case .integer(let index) = parts[0], case .values(let values) = parts[1],
             keys.indices.contains(Int(clamping: index))

@@ -1,12 +1,12 @@
 import DecreeRows
 
-/// How sets and sorted sets are combined. The raw values are part of the log format. A source is nil if its key does not exist.
+/// How sets and sorted sets are combined. The raw values are part of the log format. In the methods, a nil source is a missing key.
 enum SetOperation: Int64, Hashable, Sendable {
     case union = 0
     case intersection = 1
     case difference = 2
 
-    /// The part of the command's name, as in `SINTER` and `ZINTERSTORE`.
+    /// The operation's part of a command name, such as `inter` in `SINTER` and `ZINTERSTORE`.
     var commandStem: String { self == .union ? "union" : self == .intersection ? "inter" : "diff" }
 
     /// Returns the sources that must be scanned to find every member of the result.
@@ -49,7 +49,8 @@ enum SetOperation: Int64, Hashable, Sendable {
 }
 
 extension WriteProgress {
-    /// Returns the next members of a small set, in the same order as the command uses without steps. `numbers` holds how many are done.
+    /// Returns the next members of a small set, in the order that the command uses when it runs without steps. `numbers` holds how many
+    /// were returned before.
     fileprivate mutating func orderedPage(of set: Collection, in rows: some ReadableRows, work: Int) throws -> (
         elements: [Element], isLast: Bool
     ) {

@@ -8,7 +8,7 @@ enum SmallCollection {
     static let intsetCountMax: Int = 512
     /// The most members that a small collection of any type can have.
     static let countMax: Int = 512
-    /// The longest member or value that a collection may have to be scanned in a single page.
+    /// The maximum length of a member or value in a collection that is still scanned in a single page.
     static let stringBytesMax: Int = 64
     /// The approximate number of bytes that a read may buffer in order to sort a collection.
     fileprivate static let bytesMax: Int = 4 << 20
@@ -73,14 +73,14 @@ extension ReadableRows {
         }
     }
 
-    /// Returns all members in Redis's order, including expired fields. Returns nil unless Redis would scan the collection in one page.
+    /// Returns all members in Redis's order, including expired fields. Nil if the collection is too large for Redis to scan in one page.
     func membersIfSmall(of collection: Collection, in context: OperationContext) throws -> [Element]? {
         let isShort = collection.count <= SmallCollection.countMax(of: collection.kind)
         guard context.isAtLeastLevel4, isShort || collection.kind == .set && collection.count <= SmallCollection.intsetCountMax else {
             return nil
         }
         var members: [Element] = []
-        // Start with a small page: values may be megabytes long, and the first long one ends the search.
+        // Read only two members at first: values may be megabytes long, and one long value shows that the collection is not small.
         try forEachElement(in: MemberSubkey.all, of: collection, expected: 2) { member in
             guard max(MemberSubkey.memberLength(member.subkey), member.value.count) <= SmallCollection.stringBytesMax,
                 isShort || MemberSubkey.integer(member.subkey) != nil

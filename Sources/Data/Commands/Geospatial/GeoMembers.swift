@@ -44,7 +44,7 @@ extension GetMembers {
 }
 
 extension ReplyForm {
-    /// `make` gets nil for each member that does not exist.
+    /// Returns a reply form that passes each member's position to `make`, or nil for a member that does not exist.
     fileprivate static func points(_ make: @escaping @Sendable ([GeoPoint?]) -> Reply) -> ReplyForm {
         .values { make($0.map { Score(answered: $0).map(GeoPoint.init) }) }
     }

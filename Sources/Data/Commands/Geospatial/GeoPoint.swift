@@ -2,7 +2,7 @@ import DecreeRESP
 import DecreeRows
 import Glibc
 
-/// A point on earth, in degrees. As in Redis, a sorted set stores it as the number of a cell about 0.6 m wide.
+/// A point on earth, in degrees. As in Redis, a sorted set stores it as a score: the number of its grid cell, which is about 0.6 m wide.
 struct GeoPoint: Hashable {
     static let latitudeMax: Double = 85.05112878
     static let longitudeMax: Double = 180.0
@@ -85,12 +85,12 @@ struct GeoPoint: Hashable {
     var geohash: Bytes {
         let letters = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
         let number = GeoCell(of: self, bitsPerAxis: GeoCell.bitsPerAxisMax, latitudeMax: 90).number
-        // The bits fill only ten characters and part of the eleventh, which is always 0, as in Redis.
+        // The bits fill only ten characters and part of the eleventh. As in Redis, the eleventh is always `0`.
         return (0..<10).map { letters[Int(number >> UInt64(47 - 5 * $0) & 31)] } + [letters[0]]
     }
 }
 
-/// A cell of the grid that results from halving the map `bitsPerAxis` times in both directions.
+/// A cell of the geohash grid, in which the world is halved `bitsPerAxis` times along each axis.
 struct GeoCell: Hashable {
     static let bitsPerAxisMax: Int = 26
 
@@ -127,13 +127,13 @@ struct GeoCell: Hashable {
     /// The column and row with their bits interleaved. The cells within one larger cell have consecutive numbers.
     var number: UInt64 { Self.spreadBits(column) << 1 | Self.spreadBits(row) }
 
-    /// The numbers of the smallest cells in this one.
+    /// The range of scores that lie in this cell. A score is the number of a cell in the finest grid.
     var scores: Range<UInt64> {
         let shift = UInt64(2 * (Self.bitsPerAxisMax - bitsPerAxis))
         return number << shift..<(number + 1) << shift
     }
 
-    /// Returns the cell itself, then its neighbours to the north, south, east and west, then the diagonal ones. A coarse grid has fewer.
+    /// Returns the cell, then its neighbours to the north, south, east and west, then the diagonal ones. A coarse grid has fewer of them.
     func withNeighbours(wrappingAtPoles: Bool) -> [GeoCell] {
         var cells: [GeoCell] = []
         for (east, north) in [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)] {

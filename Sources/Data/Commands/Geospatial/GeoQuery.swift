@@ -15,7 +15,7 @@ struct GeoQuery: Equatable, Sendable {
         case polygon([GeoPoint])
     }
 
-    /// The raw values are part of the encoding.
+    /// The order of the results. The raw values are part of the encoding.
     enum Order: Int64 {
         case unsorted, nearestFirst, farthestFirst
     }
@@ -23,7 +23,7 @@ struct GeoQuery: Equatable, Sendable {
     struct Match {
         let member: Bytes
         let score: Score
-        /// In metres.
+        /// The distance from the search's center, in metres.
         let distance: Double
     }
 

@@ -1,10 +1,9 @@
 import DecreeRows
 import Glibc
 
-/// Reproduces the order of an unsorted search in Redis: by the nine cells that Redis would read, and by score within each. The search
-/// itself reads different cells, since Redis's do not always cover the area.
+/// Reproduces the order in which Redis returns an unsorted geospatial search: by the nine grid cells that Redis would read, and by score
+/// within each. Decree's search reads different cells, since Redis's cells do not always cover the area.
 struct UnsortedGeoOrder {
-    /// Half the equator, in metres.
     private static let halfEquatorMetres: Double = 20_037_726.37
 
     private let cells: [Range<UInt64>]

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-// Redis's status codes for a field, returned instead of a time or a success.
+// The status codes that Redis returns for a field, in place of its TTL or of a success code.
 private let noSuchField: Int64 = -2
 private let noTimeToLive: Int64 = -1
 
@@ -332,7 +332,8 @@ extension HashSetWithTTL: SlicedWrite {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         let always = HashSetWithTTL(key: key, timeToLive: timeToLive, fieldsAndValues: fieldsAndValues)
         return try applyNextSlice(&progress, on: &rows, in: context, of: always) { slice, _, rows in
-            // Don't remove the expired fields yet. If they are the last fields, the key and its TTL would go with them.
+            // Treat expired fields as absent, but don't remove them yet. If they are the last fields, removing them would delete the key
+            // and its TTL.
             try slice.conditionsHold(afterExpiryIn: rows) ? nil : slice.apply(to: &rows, in: context)
         }
     }

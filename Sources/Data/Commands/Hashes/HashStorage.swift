@@ -2,8 +2,8 @@ import DecreeRESP
 package import DecreeRows
 
 /// The subkeys that store field TTLs. A hash has one element per field, holding its value. A field with a TTL has two more: one holds its
-/// expiry time, and one indexes it by that time. The earliest time is the hash's first detail, so the leader finds expired fields in the
-/// same way as expired keys (see `RowContent.row`).
+/// expiry time, and one indexes it by that time. The earliest time is stored in the hash's `details`, so the leader finds expired fields in
+/// the same way as expired keys (see `RowContent.row`).
 package enum FieldExpiry {
     private static let timeTag: UInt8 = 2
     private static let indexTag: UInt8 = 3
@@ -42,7 +42,7 @@ extension ReadableRows {
         try element(FieldExpiry.subkey(of: field), of: hash)?.bigEndianNumber()
     }
 
-    /// Returns the earliest field expiry, if any, as the value for the hash's `details`.
+    /// Returns the earliest field expiry as a one-element array, ready for the hash's `details`. Empty if no field has a TTL.
     func earliestExpiry(of hash: Collection) throws -> [UInt64] {
         try elements(in: FieldExpiry.all, of: hash, limit: 1).map { FieldExpiry.time(atIndexSubkey: $0.subkey) }
     }
@@ -65,8 +65,8 @@ extension Rows {
             && elements(in: FieldExpiry.expired(by: time), of: hash, limit: count + 1).count > count
     }
 
-    /// Returns true if this step has enough work left to remove all expired fields. Otherwise it removes some, and returns false. It always
-    /// leaves one field, so that the key keeps its row.
+    /// Removes some expired fields and returns false, until the rest can be removed within one step; then it returns true. It always leaves
+    /// one field, so that the key keeps its row.
     package mutating func drainExpiredFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
         guard var hash = try OpenCollection(existing: key, .hash, in: self), hasExpiryPassed(hash.header.details.first, at: time) else {
             return true
@@ -105,7 +105,6 @@ extension Rows {
 }
 
 extension OpenCollection {
-    /// The work to change a field together with its TTL.
     static let fieldExpiryWork: Int = 4 * (Work.lookUp + Work.write)
 
     /// Writes a field, which keeps its TTL. `old` is its current value, or nil for a new field.
@@ -153,8 +152,8 @@ extension OpenCollection {
         try setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
         try removeFromOrder(field.subkey, in: rows)
         try remove(field, from: &rows)
-        // Clamp at 0: release 0.2.0 could log the expiry of fields in a partly transferred hash, whose count is too low. The next transfer
-        // replaces that hash.
+        // Do not let the count go below 0. Release 0.2.0 could log the expiry of fields in a hash that was only partly transferred, so that
+        // its count is too low. The next transfer replaces that hash.
         header.count -= min(header.count, 1)
     }
 }

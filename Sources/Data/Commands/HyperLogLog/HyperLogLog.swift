@@ -5,18 +5,18 @@ package import DecreeRows
 package struct HyperLogLog: Hashable {
     private static let indexBits: Int = 14
     private static let registerCount: Int = 1 << indexBits
-    /// The number of hash bits in which a register counts zeros.
+    /// How many bits of a hash remain after the register index. A register counts the zeros in these bits.
     private static let zeroRunBits: Int = 64 - indexBits
     private static let headerBytes: Int = 16
     private static let denseBytes: Int = registerCount * 6 / 8
-    /// Above this size the sparse encoding would save little.
+    /// The maximum size of the sparse encoding. Above it, the dense one is not much larger.
     private static let sparseBytesMax: Int = 3000
 
     private enum Encoding: UInt8 {
         case dense, sparse
     }
 
-    /// Each register holds the longest run of zeros among its hashes, plus one.
+    /// The registers. Each holds the longest run of zero bits among the hashes that map to it, plus one.
     private var registers = Bytes(repeating: 0, count: registerCount)
 
     /// Adds an element. Returns whether a register changed.
@@ -49,7 +49,7 @@ package struct HyperLogLog: Hashable {
         var sum = size * Self.tau((size - histogram[Self.zeroRunBits + 1]) / size)
         for value in (1...Self.zeroRunBits).reversed() { sum = (sum + histogram[value]) / 2 }
         sum += size * Self.sigma(histogram[0] / size)
-        // A client can SET registers that no elements produce, and then the estimate may be infinite.
+        // The estimate may be infinite, since a client can use `SET` to store registers that no elements would produce.
         let estimate = (0.721347520444481703680 * size * size / sum).rounded()
         return estimate < 0x1p63 ? Int64(estimate) : .max
     }
@@ -107,7 +107,6 @@ package struct HyperLogLog: Hashable {
 extension HyperLogLog {
     private static let magic = Bytes("HYLL".utf8)
 
-    /// Returns nil if the bytes are not a valid HyperLogLog.
     package init?(_ bytes: Bytes) {
         guard bytes.count >= Self.headerBytes, bytes.starts(with: Self.magic), let form = Encoding(rawValue: bytes[4]) else { return nil }
         let body = bytes[Self.headerBytes...]
@@ -189,7 +188,7 @@ extension HyperLogLog {
         while index < registers.count {
             let value = registers[index]
             var end = index + 1
-            // Nearly all registers of a sparse form are 0.
+            // Skip zeros eight at a time, since nearly all registers of a sparse encoding are 0.
             while value == 0, end + 8 <= registers.count, registers.bigEndianNumber(at: end) == 0 { end += 8 }
             while end < registers.count, registers[end] == value, value == 0 || end - index < 4 { end += 1 }
             let count = end - index

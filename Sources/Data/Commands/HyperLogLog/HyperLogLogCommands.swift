@@ -62,7 +62,6 @@ struct HyperLogLogCount: ReadOperation {
     }
 }
 
-/// Merges the sources into the destination.
 struct HyperLogLogMerge: ComputedWrite {
     var destination: Key = []
     var sources: [Key] = []

@@ -34,7 +34,6 @@ package struct CountExisting: ReadOperation, SplitsByShard {
     }
 }
 
-/// Returns the name of a key's type.
 struct GetType: ReadOperation {
     var key: Key = []
 
@@ -51,9 +50,9 @@ struct GetType: ReadOperation {
     }
 }
 
-/// Returns the name of the encoding that Redis would choose for a collection, or the beginning of a string.
+/// `OBJECT ENCODING`. Returns the encoding that Redis would choose for a collection, or enough of a string's bytes to decide its encoding.
 struct GetEncoding: ReadOperation {
-    /// The largest collection that Redis keeps as a listpack.
+    /// The size limits up to which Redis keeps a collection as a listpack.
     struct Listpack: Equatable {
         var entriesMax: Int64 = 0
         var valueBytesMax: Int64 = 0
@@ -117,7 +116,7 @@ struct GetEncoding: ReadOperation {
         }
     }
 
-    /// Returns the name of Redis's encoding. It reads the elements only if there are few enough for a compact one.
+    /// Returns the name of the encoding that Redis would use. It reads the elements only if there are few enough for a compact encoding.
     private func encoding(of collection: Collection, in rows: some ReadableRows) throws -> String {
         let count = Int64(clamping: collection.count)
         var longest = 0

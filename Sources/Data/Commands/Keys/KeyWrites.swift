@@ -35,9 +35,9 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
     package var redisCommand: CommandText { "DEL \(keys: keys)" }
 }
 
-/// Deletes the shard's keys. A flush of one database goes through the keys in steps, unless all other databases are empty.
+/// `FLUSHALL` and `FLUSHDB`. `FLUSHDB` deletes the database's keys in steps, unless all other databases are empty.
 package struct Flush: WriteOperation {
-    /// Nil flushes all databases.
+    /// The database to flush; nil for all databases.
     package var database: Database?
 
     package init(database: Database? = nil) { self.database = database }
@@ -77,7 +77,7 @@ package struct Flush: WriteOperation {
         return .done
     }
 
-    /// The id of the last row that a flush has to delete. Nil while the flush still locks its database.
+    /// Returns the id of the last row that a flush has to delete. Nil until the flush has recorded it, and unlocked its database.
     package static func lastRowID(in progress: WriteProgress) -> UInt64? { progress.numbers.first }
 
     package static func setLastRowID(_ id: UInt64, in progress: inout WriteProgress) { progress.numbers = [id] }

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// The commands that have no operation of their own.
+/// The commands that have no operation type: `GET`, and those that read the whole keyspace.
 extension DataCommand {
     static let get = DataCommand(
         "get", arity: 2, .fastRead, keys: .reads, .string, since: "1.0.0", "Returns the value of a key."

@@ -1,9 +1,9 @@
 package import DecreeRows
 
-/// Stores a key's state as computed by a cross-shard command. Clients never send this: the coordinator ran the command on rows that it
-/// read, and the shard has checked that they are unchanged (docs/internals/transactions.md, "Transactions across shards").
+/// Writes a key's new state, as the coordinator of a cross-shard command computed it. Clients never send this. The shard first checks that
+/// the rows which the coordinator read are unchanged (docs/internals/transactions.md, "Transactions across shards").
 package struct PutRow: WriteOperation {
-    /// The raw values are the operation codes.
+    /// What the write stores. The raw values are the operation codes.
     enum Form: UInt8, CaseIterable {
         case removed = 140
         case string = 141
@@ -15,14 +15,14 @@ package struct PutRow: WriteOperation {
 
     var form: Form = .removed
     var key: Key = []
-    /// In milliseconds since 1970; 0 for never.
+    /// When the key expires, in milliseconds since 1970; 0 for never.
     var expiresAt: UInt64 = 0
     var kind: Collection.Kind = .hash
-    /// Whether the collection replaces the key's current value.
+    /// Whether the collection is new, and replaces the key's current value. Otherwise the write changes the existing collection.
     var isNew: Bool = false
     var count: UInt64 = 0
     var details: [Int64] = []
-    /// The keyspace events, separated by spaces. Each is a letter followed by a name.
+    /// The keyspace events, separated by spaces. Each is its class's letter, followed by its name.
     var eventText: Bytes = []
     /// How many leading `strings` are the subkeys of elements to remove.
     var removedCount: UInt32 = 0
@@ -32,7 +32,7 @@ package struct PutRow: WriteOperation {
     /// need not know the shard's level.
     var strings: [Bytes] = [[]]
 
-    /// Returns the writes that turn a key's former row into the staged one. `formerID` is the key's former collection, if it still exists.
+    /// Returns the writes that give `key` its state in `rows`. `formerID` is the id of the key's previous collection, if it still exists.
     package static func all(for key: Key, in rows: StagedRows, formerID: UInt64?, events: [KeyEvent]) throws -> [PutRow] {
         var first = PutRow(key: key, eventText: Bytes(events.map { "\($0.letter)\($0.name)" }.joined(separator: " ").utf8))
         let state = try rows.state(of: key)
@@ -88,7 +88,7 @@ package struct PutRow: WriteOperation {
     package var onlyRemoves: Bool { form == .removed || form == .collection && !isNew && strings.count <= Int(removedCount) + 1 }
     private var order: Bytes? { (strings.count - Int(removedCount)).isMultiple(of: 2) ? nil : strings.last }
 
-    /// Whether the key or one of its fields has a TTL. Only a hash with such fields has details.
+    /// Whether the key or one of its fields has a TTL. A hash has `details` only if one of its fields has a TTL.
     package var hasExpiry: Bool { expiresAt != 0 || form == .collection && kind == .hash && !details.isEmpty }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -152,7 +152,7 @@ package struct PutRow: WriteOperation {
         }
     }
 
-    /// The equivalent Redis commands. Nil if the elements don't determine them, as for list positions, a stream's state, or field TTLs.
+    /// The Redis commands that make the same changes. Nil if none can be derived, as for list positions, a stream's state, or field TTLs.
     private var elementCommands: CommandText? {
         let removed = Array(strings.prefix(Int(removedCount)))
         let written: [Element] = stride(from: removed.count, to: strings.count - 1, by: 2).map {

@@ -1,7 +1,6 @@
 import DecreeRESP
 import DecreeRows
 
-/// Replaces the element at an index.
 struct ListSet: WriteOperation {
     var key: Key = []
     var index: Int64 = 0
@@ -27,7 +26,8 @@ struct ListSet: WriteOperation {
         return .done
     }
 
-    /// If the elements are unevenly spaced, finds the index by counting from the nearer end. `progress.count` is the count so far.
+    /// Runs one step. If the elements are unevenly spaced, it counts from the nearer end to find the index. `progress.count` is the count
+    /// so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows), let index = list.header.indexes(index, index)?.lowerBound,
             case let positions = ListPositions(list.header), !positions.areEvenlySpaced(list.header.count)
@@ -77,7 +77,8 @@ struct ListInsert: SteppedWrite {
         coder.string(&element)
     }
 
-    /// Phase 0 searches for the pivot. `progress.numbers` holds the positions of its predecessor, itself and its successor, or 0 for none.
+    /// Runs one step. Phase 0 searches for the pivot. `progress.numbers` holds the positions of the element before the pivot, the pivot,
+    /// and the element after it; 0 for none.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var list = try OpenCollection(existing: key, .list, in: rows) else { return .integer(0) }
         if progress.phase == 0 {
@@ -99,7 +100,7 @@ struct ListInsert: SteppedWrite {
         return isDone ? .integer(Int64(clamping: list.header.count)) : nil
     }
 
-    /// Returns false if more steps are needed.
+    /// Inserts the element between two positions. Returns false if more steps are needed.
     private func insert(
         between lower: UInt64, _ upper: UInt64, _ progress: inout WriteProgress, in list: inout OpenCollection, _ rows: inout some Rows
     ) throws -> Bool {
@@ -131,7 +132,7 @@ struct ListInsert: SteppedWrite {
     var redisCommand: CommandText { "LINSERT \(key: key) \(side == .left ? "BEFORE" : "AFTER") \(pivot) \(element)" }
 }
 
-/// Removes elements that equal a value. Returns how many.
+/// Removes elements that equal a value, and returns the number removed.
 struct ListRemove: SteppedWrite {
     var key: Key = []
     /// How many to remove. A negative count removes from the end, and 0 removes all.

@@ -35,7 +35,6 @@ struct ListRange: ReadOperation {
     }
 }
 
-/// Returns the element at an index.
 struct ListGet: ReadOperation {
     var key: Key = []
     var index: Int64 = 0
@@ -63,7 +62,7 @@ struct ListFind: ReadOperation {
     var element: Bytes = []
     /// Which match to start from, counting from 1. A negative rank searches from the end.
     var rank: Int64 = 1
-    /// 0 finds all matches. -1 finds one, for a request without `COUNT`.
+    /// How many matches to return. 0 means all, and -1 means one, for a request without `COUNT`.
     var count: Int64 = -1
     /// How many elements are compared. 0 compares all.
     var comparisonsMax: Int64 = 0

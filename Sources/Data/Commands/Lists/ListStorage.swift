@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// The raw values are part of the log format.
+/// An end of a list. The raw values are part of the log format.
 enum ListEnd: Int64, Sendable {
     case left = 0
     case right = 1
@@ -20,9 +20,9 @@ enum ListEnd: Int64, Sendable {
 
 /// The positions of a list's elements. Pushed elements are `spacing` apart, so that `LINSERT` need not move other elements.
 ///
-/// A list's `details` are the positions of its first and last element, and the number of elements that lie within the gaps.
+/// A list's `details` are the positions of its first and last element, and the number of elements inserted between pushed ones.
 struct ListPositions {
-    /// The position of a new list's first element, which lets the list grow in both directions.
+    /// The position of a new list's first element. It is in the middle of the range, so that the list can grow in both directions.
     private static let initialPosition: UInt64 = 1 << 63
     static let spacing: UInt64 = 1 << 16
     static let all = ElementRange(under: [1])
@@ -52,8 +52,8 @@ struct ListPositions {
     /// Whether the elements are evenly spaced, so that a position can be computed from an index.
     func areEvenlySpaced(_ count: UInt64) -> Bool { countWithinGaps == 0 && last &- first == (count &- 1) &* Self.spacing }
 
-    /// Returns the range of all elements, starting at `end`. Popped elements may still be in the file, but lie outside this range, so a
-    /// queue does not rescan them on each pop.
+    /// Returns the subkey range of all elements, read from `end`. It excludes popped elements that are still in the file, so that a queue
+    /// does not rescan them on each pop.
     func range(from end: ListEnd) -> ElementRange {
         ElementRange(from: Self.subkey(first), to: Self.subkey(last) + [0], isReversed: end == .right)
     }
@@ -113,7 +113,7 @@ extension ReadableRows {
 
     func listElement(at end: ListEnd, of list: Collection) throws -> Element? {
         let positions = ListPositions(list)
-        // Try a point lookup first. A range query always reads the file, but the lookup of a recently pushed element does not.
+        // Try a point lookup first. It finds a recently pushed element in memory, while a range query always reads the file.
         return try elementWithSubkey(ListPositions.subkey(end == .left ? positions.first : positions.last), of: list)
             ?? elements(in: positions.range(from: end), of: list, limit: 1).first
     }

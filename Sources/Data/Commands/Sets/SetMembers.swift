@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Set operations. A set has one element per member, with an empty value.
+/// The methods for changing a set. A set has one element per member, with an empty value.
 extension OpenCollection {
     /// Adds a member, unless the set already has it.
     mutating func addMember(_ member: Bytes, in rows: inout some Rows, _ context: OperationContext) throws {
@@ -81,7 +81,7 @@ struct SetPop: WriteOperation {
     var code: OperationCode { .collection(32) }
     var onlyRemoves: Bool { true }
     var mayAnswerManyElements: Bool { count > 1 }
-    /// Above 1024 members, `apply` pops the same hash ranges as `proceed`. Below that it samples each member, which picks other members.
+    /// Above 1024 members, `apply` and `proceed` pop the same hash ranges. Otherwise `apply` samples at random, and picks other members.
     var hasSameEffectInSteps: Bool { count > 1024 }
 
     /// The two hash ranges that a long pop reads: from a random hash to the end, and then from the beginning to that hash.
@@ -189,7 +189,6 @@ struct SetMove: WriteOperation {
     var redisCommand: CommandText { "SMOVE \(key: source) \(key: destination) \(member)" }
 }
 
-/// Returns all members.
 struct SetAll: ReadOperation {
     var key: Key = []
 

@@ -12,7 +12,6 @@ enum RankIndex {
     private static let boundaryTag: UInt8 = 3
     private static let bitsPerLevel = 6
     private static let levelMax = 8
-    /// The work to add or remove a single member.
     static let workPerChange: Int = 3 * Work.lookUp + 4 * Work.write
 
     static func entry(_ score: Score, _ member: Bytes) -> Bytes { Bytes(ordered: score.sortKey, member) }
@@ -48,13 +47,12 @@ enum RankIndex {
 
     // MARK: Changes
 
-    /// The insertion or removal of a member's entry.
     struct Change {
         let score: Score
         let member: Bytes
         let isInsertion: Bool
 
-        /// The amount that the change adds to a count, modulo 2^64.
+        /// What the change adds to a member count: 1, or -1 modulo 2^64.
         fileprivate var countDelta: UInt64 { isInsertion ? 1 : .max }
         fileprivate var entry: Bytes { RankIndex.entry(score, member) }
 
@@ -64,7 +62,8 @@ enum RankIndex {
         }
     }
 
-    /// Applies a change; the caller then updates the header's count. If `rows` does not count work, boundary updates wait for `applyDeferredChanges`.
+    /// Inserts or removes an entry; the caller then updates the header's count. Unless `rows` counts work, the boundaries are updated
+    /// later, by `applyDeferredChanges`.
     static func change(_ change: Change, in open: inout OpenCollection, _ rows: inout some Rows) throws {
         guard !rows.isWorkCounted else { return try applyImmediately(change, to: &open, &rows) }
         if level(of: change.member) == 0 {
@@ -75,14 +74,14 @@ enum RankIndex {
         open.deferredRankChanges.append(change)
     }
 
-    /// Applies the collected changes in one batch. The result is the same as applying them one by one, since the elements depend only on
-    /// the members, and on the highest level that the set ever had.
+    /// Applies the deferred changes in one batch. The result is the same as applying them one by one, since the index depends only on the
+    /// members, and on the highest level that the set ever had.
     static func applyDeferredChanges(_ open: inout OpenCollection, _ rows: inout some Rows) throws {
         let changes = exchange(&open.deferredRankChanges, with: [])
         // Sorting pairs of numbers is much faster than sorting the changes with their names.
         var order: [(score: UInt64, index: Int)] = changes.indices.map { (changes[$0].score.sortKey, $0) }
-        // A new boundary counts the entries since the previous one, so in ascending order each entry is counted once. Changes to the same
-        // entry keep their order.
+        // Apply the changes in ascending order. A new boundary counts the entries since the previous boundary, so each entry is then
+        // counted only once. Changes to the same entry keep their order.
         order.sort { one, other in
             if one.score != other.score { return one.score < other.score }
             let member = changes[one.index].member
@@ -125,7 +124,7 @@ enum RankIndex {
         try open.remove(Element(subkey: subkey(change.score, change.member), value: change.score.text), from: &rows)
     }
 
-    /// Applies one change immediately. A `WorkLimit` counts its reads and writes, so every release must make the same ones.
+    /// Applies one change immediately. A `WorkLimit` counts the reads and writes here, so they must stay the same in every release.
     private static func applyImmediately(_ change: Change, to open: inout OpenCollection, _ rows: inout some Rows) throws {
         if change.isInsertion {
             try insert(change.score, change.member, into: &open, &rows)
@@ -141,7 +140,7 @@ enum RankIndex {
         let height = height(open.header)
         let first = try firstEntry(of: open.header, from: open.entryLowerBound, rows)
         open.entryLowerBound = entry.precedes(first) ? entry : first
-        // Only a new level needs the rank.
+        // The member's rank is needed only if the member adds a level to the index.
         let isRanked = level > (rows.isWorkCounted ? 0 : height)
         let rank = isRanked ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
         for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
@@ -232,7 +231,7 @@ enum RankIndex {
     }
 
     /// Returns the lowest entry, or an empty array if the set has no boundaries. Boundary searches start at this entry, to skip the deleted
-    /// rows that pile up before it when the set is used as a queue. Only each level's head element sorts before it.
+    /// rows that pile up before it when the set is used as a queue. The only boundary elements before it are the heads of the levels.
     private static func firstEntry(of collection: Collection, from lowest: Bytes = [], _ rows: some ReadableRows) throws -> Bytes {
         guard height(collection) > 0 else { return [] }
         return try rows.indexElement(in: subkeys(from: lowest, to: nil), of: collection.id).map { entry(at: $0.subkey) } ?? []

@@ -2,7 +2,7 @@ import DecreeRESP
 import DecreeRows
 
 extension Score {
-    /// Nil for NaN and for text that is not a number.
+    /// Parses a score. Returns nil for NaN, and for text that is not a number.
     init?(text: String) {
         // Swift parses what C does, except for a plus sign before an infinity.
         guard let number = Double(text) ?? (text.hasPrefix("+") ? Double(text.dropFirst()) : nil), !number.isNaN else { return nil }

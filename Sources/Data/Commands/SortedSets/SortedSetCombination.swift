@@ -54,7 +54,7 @@ struct SortedSetCombination: Equatable, Sendable {
         }
         let sizes = collections.map { $0?.count ?? 0 }
         var order = Array(keys.indices)
-        // Redis goes from the smallest set to the largest, and the order decides how a sum is rounded.
+        // Combine the sets from smallest to largest, as Redis does. The order affects how a sum is rounded.
         if context.isAtLeastLevel4, operation != .difference { order.sort { (sizes[$0], $0) < (sizes[$1], $1) } }
         return Sources(
             collections: order.map { collections[$0] }, weights: order.map { weights.isEmpty ? 1 : weights[$0].number },
@@ -74,8 +74,8 @@ struct SortedSetCombination: Equatable, Sendable {
         return scores
     }
 
-    /// Returns the combined score of a member of the scanned source at `index`, or nil if it is not in the result. `earlier` is its score
-    /// from the sources scanned before.
+    /// Returns the combined score of `member`, which comes from the source at `index`, or nil if it is not in the result. `earlier` is its
+    /// combined score from the sources scanned so far.
     fileprivate func score(
         of member: Element, at index: Int, after earlier: Double?, _ sources: Sources, in rows: some ReadableRows
     ) throws -> Double? {
@@ -83,10 +83,11 @@ struct SortedSetCombination: Equatable, Sendable {
             // A member of a set has the score 1.
             let product =
                 (sources.collections[index]?.kind == .set ? 1 : Score(bytes: value).number) * sources.weights[index]
-            // In an intersection, Redis treats 0 * infinity as 0 only for the first source. Later it zeroes a sum; MIN and MAX ignore it.
+            // In an intersection, Redis treats 0 * infinity as 0 only in the first source. In a later source, it makes `SUM` 0, and `MIN`
+            // and `MAX` ignore it.
             if product.isNaN, let earlier, operation == .intersection, sources.isAtLeastLevel4 { return aggregate == .sum ? 0 : earlier }
             let score = product.isNaN ? 0 : product
-            // Of 0 and -0, Redis keeps the first.
+            // If the scores are 0 and -0, which compare equal, Redis keeps the earlier one.
             if let earlier, earlier == score, aggregate == .maximum, sources.isAtLeastLevel4 { return earlier }
             return earlier.map { aggregate.combine($0, score) } ?? score
         }

@@ -3,7 +3,7 @@ package import DecreeRows
 
 /// Adds members, or changes their scores. Returns how many are new, unless the options say otherwise.
 package struct SortedSetAdd: WriteOperation {
-    /// The raw values are part of the log format.
+    /// The options of `ZADD`. The raw values are part of the log format.
     struct Options: OptionSet, Sendable {
         let rawValue: Int64
 
@@ -94,7 +94,7 @@ package struct SortedSetAdd: WriteOperation {
             if let old {
                 if options.contains(.increments) { score = Score(old.number + score.number) }
                 if score.number.isNaN {
-                    // Earlier members keep their new scores.
+                    // The members before this one keep their new scores, so the header must still be written.
                     try set.writeHeader(in: &rows, slot: context.slot)
                     return .failed(.scoreNotANumber)
                 }
@@ -246,7 +246,7 @@ struct SortedSetPop: PopOperation {
     }
 }
 
-/// Removes the members in a range. Returns how many.
+/// Removes the members in a range, and returns the number removed.
 struct SortedSetRemoveRange: SteppedWrite {
     var key: Key = []
     var range = SortedSetRange()

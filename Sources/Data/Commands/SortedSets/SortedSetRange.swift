@@ -3,14 +3,14 @@ import DecreeRows
 
 /// A range of a sorted set's members by rank, score or name. The default is all members.
 struct SortedSetRange: Equatable, Sendable {
-    /// The raw values are part of the log format.
+    /// Whether a range is by rank, score or name. The raw values are part of the log format.
     enum Order: Int64 {
         case rank = 0
         case score = 1
         case name = 2
     }
 
-    /// The raw values are part of the log format.
+    /// Whether a bound is inclusive, exclusive or absent. The raw values are part of the log format.
     enum BoundKind: Int64 {
         case inclusive = 0
         case exclusive = 1
@@ -23,7 +23,7 @@ struct SortedSetRange: Equatable, Sendable {
     }
 
     enum Bounds: Equatable, Sendable {
-        /// Ranks count from the end if the range is reversed, and negative ones from the other end.
+        /// A range of ranks, which count from the highest member if the range is reversed. Negative ranks count from the opposite end.
         case ranks(Int64, Int64)
         case scores(Bound<Score>, Bound<Score>)
         case names(Bound<Bytes>, Bound<Bytes>)
@@ -43,7 +43,7 @@ struct SortedSetRange: Equatable, Sendable {
         }
     }
 
-    /// Every range encodes eight numbers; those that its order does not use are 0. A range of names also has two strings.
+    /// Always encodes eight numbers, with 0 for those that the kind of range does not use. A `BYLEX` range also has two strings.
     mutating func operands(_ coder: inout OperandCoder) {
         var order = order
         var kinds = (BoundKind.inclusive, BoundKind.inclusive)
@@ -148,7 +148,8 @@ extension SortedSetRange.Bound<Bytes> {
 // MARK: - Reading
 
 extension SortedSetRange {
-    /// The largest set that Redis scans linearly. In such a set, `BYLEX` also works with unequal scores, if they ascend with the names.
+    /// The size of the largest set that Redis scans linearly. In such a set, `BYLEX` also works with unequal scores, if they ascend with
+    /// the names.
     private static let linearScanMax: Int = 128
     fileprivate static let linearSkipMax: Int64 = 128
 
@@ -177,7 +178,7 @@ extension SortedSetRange {
             start = first
             end = last + [0]
         case .names(let lower, let upper):
-            // A range of names requires equal scores, so the first member's score stands for all.
+            // `BYLEX` assumes that all members have the same score, so use the first member's.
             guard let first = try rows.elements(in: RankIndex.subkeys(from: [], to: nil), of: set, limit: 1).first else { return nil }
             let score = Bytes(RankIndex.entry(at: first.subkey).prefix(8))
             start = lower.kind == .unbounded ? score : score + lower.value + (lower.kind == .exclusive ? [0] : [])

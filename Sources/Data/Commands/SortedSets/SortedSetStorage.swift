@@ -5,19 +5,18 @@ struct ScoredMember: Equatable, Sendable {
     var score: Score
 }
 
-/// The elements to remove for a range of a sorted set's members.
+/// The elements that must be removed in order to delete a range of a sorted set's members.
 struct ScoredRangeRemoval {
     /// The members' `RankIndex` entries, ascending.
     private(set) var entries: [ElementRemoval] = []
     private(set) var members: [ElementRemoval] = []
 
-    /// The work to remove one member.
     static let work: Int = 2 + 2 * Work.write
 
     /// Collects the range's first `limit` members. `limit` must be at least 1.
     init(_ range: SortedSetRange, of set: Collection, in rows: some ReadableRows, limit: Int = .max) throws {
         try rows.forEachElement(in: range, of: set) { entry in
-            // 0 and -0 have the same subkey, so the entry's text tells them apart.
+            // 0 and -0 have the same subkey, so use the entry's value, the score as text, to tell them apart.
             let score = entry.value == Self.negativeZero.text ? Self.negativeZero.score : RankIndex.score(at: entry.subkey)
             entries.append(ElementRemoval(entry))
             members.append(ElementRemoval(Element(subkey: MemberSubkey.of(RankIndex.member(at: entry.subkey)), value: score.bytes)))
@@ -29,7 +28,7 @@ struct ScoredRangeRemoval {
     private static let negativeZero: (score: Score, text: Bytes) = (Score(-0.0), Score(-0.0).text)
 }
 
-/// Sorted set operations. A sorted set has one element per member, holding its score, plus the elements of `RankIndex`.
+/// The methods for changing a sorted set. It has one element per member, holding its score, plus the elements of `RankIndex`.
 extension OpenCollection {
     /// Sets a member's score, and updates the rank index. `old` is its current score, or nil for a new member.
     mutating func setScore(_ score: Score, of member: Bytes, insteadOf old: Score?, in rows: inout some Rows) throws {
@@ -51,7 +50,7 @@ extension OpenCollection {
     /// Removes adjacent members without a lookup for each.
     mutating func remove(_ run: ScoredRangeRemoval, from rows: inout some Rows) throws {
         try RankIndex.remove(run.entries, from: &self, &rows)
-        // Remove in subkey order, so that the table passes each removed element only once.
+        // Remove in subkey order, so that the table has to skip each removed element only once.
         let order = run.members.indices.map { (hash: MemberSubkey.hash(at: run.members[$0].subkey), index: $0) }
         for (_, index) in order.sorted(by: { $0.hash < $1.hash }) { try remove(run.members[index], from: &rows) }
         header.count -= UInt64(run.members.count)

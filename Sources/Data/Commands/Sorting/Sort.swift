@@ -10,11 +10,10 @@ struct Sort: ReadOperation {
     /// The count of `LIMIT`. Negative means all elements.
     var count: Int64 = -1
     var isUnsorted: Bool = false
-    /// Whether a set's members are sorted by their bytes even if no order is requested. As in Redis, this is for scripts and `STORE`.
+    /// Whether a set's members are sorted by their bytes even if no order is requested. Redis does this in scripts and for `STORE`.
     var alwaysSortsSets: Bool = false
     /// The `BY` pattern. If it is empty, each element is its own weight.
     var weightPattern: Bytes = []
-    /// The patterns of `GET`.
     var resultPatterns: [Bytes] = []
 
     private static let categories: [CommandDescription.Category] = [.set, .sortedset, .list, .dangerous]
@@ -86,7 +85,7 @@ struct Sort: ReadOperation {
         }
     }
 
-    /// Computes the sorted result. Each `GET` pattern multiplies its size. With `isBounded`, it fails once it exceeds the answer limit.
+    /// Computes the sorted result, with one value per element and `GET` pattern. With `isBounded`, it fails above the answer limit.
     fileprivate func result(
         from rows: some ReadableRows, in context: OperationContext, isBounded: Bool
     ) throws -> Result<BoundedAnswer, CommandFailure> {
@@ -158,7 +157,7 @@ struct Sort: ReadOperation {
         let arrow = rest.indices.first { $0 + 2 < rest.endIndex && rest[$0] == UInt8(ascii: "-") && rest[$0 + 1] == UInt8(ascii: ">") }
         let name = Bytes(pattern[..<star] + element + rest[..<(arrow ?? rest.endIndex)])
         let database = Database(of: key)
-        // In release 0.2.0, the patterns name stored keys.
+        // Release 0.2.0 did not escape a name in database 0, and its log entries must get the same result.
         let stored = context.isBelowLevel3 && database == .first ? name : database.stored(name)
         do {
             guard let arrow else { return try rows.value(of: stored) }

@@ -12,11 +12,10 @@ struct SortSteps {
 
     private static let sortEntryTag: UInt8 = 2
 
-    /// The longest weight plus element that is sorted in steps; a longer one makes the sort run in a single step. Many elements may share
-    /// one long weight, and its copies could fill the disk.
+    /// The size limit for an element plus its sort weight; above it, the sort runs in a single step. Steps store a copy of the weight with
+    /// each element, so one long weight that many elements share could fill the disk.
     private static let entryBytesMax: Int = 1024
 
-    /// The result of processing one element.
     private enum ElementResult {
         case wrote(byteCount: Int)
         case failed(CommandFailure)
@@ -66,7 +65,7 @@ struct SortSteps {
 
     private func discardDraft(_ list: OpenCollection, from rows: inout some Rows) {
         var draft = list.header
-        // Count the temporary sort entries too, since the count decides whether the elements are deleted immediately.
+        // Include the temporary sort entries in the count, which decides whether the elements are deleted now or later.
         draft.count += source.count
         rows.removeElements(of: draft)
     }
@@ -86,7 +85,7 @@ struct SortSteps {
         -> ElementResult
     {
         let element = source.kind == .list ? found.value : MemberSubkey.member(found.subkey)
-        // A sorted set is read in member hash order, so it must be sorted by score even to keep its own order.
+        // A sorted set is read in the order of its members' hashes. So even without sorting, it must be put back in score order.
         let entry: SortEntry? =
             sort.isUnsorted && source.kind == .sortedSet
             ? SortEntry(element: element, number: Score(bytes: found.value).number) : try sort.entry(of: element, in: rows, context)

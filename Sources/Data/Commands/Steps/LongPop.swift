@@ -1,6 +1,6 @@
 import DecreeRows
 
-/// Helpers for a pop of many elements. It reads all of them before it removes any, so it changes nothing if its answer is too large.
+/// Helpers for a pop that runs in steps. The pop reads all its elements before it removes any, so an oversized answer changes nothing.
 ///
 /// `strings` holds the answer's values. `count` is their size while reading, and the number of removed elements in phase `removalPhase`.
 extension WriteProgress {
@@ -38,7 +38,7 @@ extension WriteProgress {
 
     /// Switches from reading to removing. Returns false if the answer is too large.
     mutating func beginRemoving(in context: OperationContext) -> Bool {
-        // Convert `count` to the outcome's size, which is 8 bytes less per value, plus 48 bytes.
+        // Convert `count` to the size that `Outcome.byteCount` would give: 8 bytes less per value, plus 48 bytes.
         guard count <= Outcome.bytesMax, count - 8 * strings.count + 48 <= context.answerBytesMax else { return false }
         phase = Self.removalPhase
         count = 0

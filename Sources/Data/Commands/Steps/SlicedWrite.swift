@@ -31,8 +31,8 @@ extension SlicedWrite {
         return progress.count < items.count ? nil : combinedOutcome(progress.outcomes)
     }
 
-    /// The variant for an all-or-nothing write. Phase 0 passes each slice to `check`, which may end the write with an outcome. Phase 1
-    /// applies the slices of `unconditional`.
+    /// Runs one step of an all-or-nothing write. Phase 0 passes each slice to `check`, which may end the write by returning an outcome.
+    /// Phase 1 applies the slices of `unconditional`, the same write without its condition.
     func applyNextSlice<Base: Rows>(
         _ progress: inout WriteProgress, on rows: inout Base, in context: OperationContext, of unconditional: Self,
         after check: (Self, inout WriteProgress, inout Base) throws -> Outcome?
@@ -61,7 +61,7 @@ extension SlicedWrite {
 }
 
 extension WriteProgress {
-    /// Adds the size of `part`, one slice of a list, to the total in `numbers`. Returns whether the list still fits in an answer.
+    /// Adds the size of `part`, one slice's answer, to the total in `numbers`. Returns whether the whole answer is still within its limit.
     mutating func addToAnswerSize(with part: Outcome, in context: OperationContext) -> Bool {
         let empty = Outcome.items([]).byteCount
         numbers = [(numbers.first ?? UInt64(empty)) + UInt64(part.byteCount - empty)]

@@ -17,7 +17,7 @@ package struct WriteProgress: Hashable, Sendable {
 
     package init(workLeft: Int) { self.workLeft = workLeft }
 
-    /// Returns how many items costing `work` each fit in this step. It is at least 1, so that every step makes progress.
+    /// Returns how many items fit in this step, if each costs `work`. It is at least 1, so that every step makes progress.
     func affordableCount(_ work: Int) -> Int { max(1, workLeft / work) }
 
     /// Calls `body` for each element of the range after the cursor, until it returns false. `work` is the cost of one call. Returns false
@@ -50,7 +50,7 @@ package struct WriteProgress: Hashable, Sendable {
         return (elements, isLast)
     }
 
-    /// Returns the first elements of the range, for the caller to remove. No cursor is kept: the next step finds the rest at the start.
+    /// Returns the first elements of the range, for the caller to remove. It keeps no cursor: the next step starts at the front again.
     mutating func removals(
         in range: ElementRange, of collection: Collection, _ rows: some ReadableRows, limit: Int, atLeast least: Int = 1
     ) throws -> (removals: [ElementRemoval], isLast: Bool) {

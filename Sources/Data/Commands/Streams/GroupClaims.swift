@@ -3,7 +3,7 @@ import DecreeRows
 
 /// Transfers pending entries to a consumer, and returns them.
 struct GroupClaim: WriteOperation {
-    /// What `time` means. The raw values are part of the log format.
+    /// How `time` is interpreted. The raw values are part of the log format.
     enum TimeForm: Int64 {
         case now = 0
         case instant = 1
@@ -119,7 +119,7 @@ struct GroupClaim: WriteOperation {
             open.state.pendingCount += 1
             try open.save(in: &rows)
         }
-        // In Redis, an entry that `FORCE` makes pending starts with one delivery, before the claim adds its own.
+        // As in Redis, an entry that `FORCE` makes pending starts with a delivery count of 1, which the claim then increments.
         let oldCount = old?.count ?? (context.isAtLeastLevel4 ? 1 : nil)
         let count = deliveryCount.map(UInt64.init(clamping:)) ?? oldCount.map { $0 + (returnsOnlyIDs ? 0 : 1) } ?? 1
         try open.addPending(id, StreamDelivery(time: deliveryTime(at: now), count: count, consumer: consumer), in: &rows)
@@ -162,7 +162,7 @@ extension GroupClaim: SlicedWrite {
             let fits: Bool = try slice.ids.allSatisfy { id in
                 try rows.entry(id, of: stream).map { progress.addToAnswerSize(with: .items([answer(for: $0)]), in: context) } ?? true
             }
-            // The answer may still fit if only some entries are claimed. The only way to find out is to apply the whole write.
+            // If claiming every entry would overflow the answer, apply the write without steps: it may claim fewer entries, and still fit.
             return fits ? nil : try apply(to: &rows, in: context)
         }
     }
@@ -222,7 +222,7 @@ struct GroupClaimNext: WriteOperation {
         guard var open = try OpenGroup(group, at: key, in: rows) else { return .failed(.noGroup) }
         let claim = GroupClaim(group: group, consumer: consumer, idleMillisecondsMin: idleMillisecondsMin, returnsOnlyIDs: returnsOnlyIDs)
         let countMax = min(max(Int(clamping: count), 1), scanCountMax)
-        // Examine up to ten entries for each one that may be returned. One more entry gives the cursor.
+        // Examine up to ten entries for each one that may be returned. Read one more, whose ID becomes the cursor.
         let examinedMax = countMax * 10
         let range = StreamSubkey.pending(of: group, from: first)
         var pending = try rows.elements(in: range, of: open.stream.header, limit: examinedMax + 1)[...]
@@ -238,7 +238,7 @@ struct GroupClaimNext: WriteOperation {
             case .removed: removed.append(id.text)
             }
         }
-        // Release 0.2.0 creates a consumer only when it claims something.
+        // Create the consumer even if it claimed nothing. Release 0.2.0 did not, so its log entries must not either.
         if !context.isBelowLevel3 { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.lastSeenAt = now } }
         try open.stream.writeHeader(in: &rows, slot: context.slot)
         return .items([.value((pending.first?.streamID ?? .zero).text), .items(claimed), .values(removed)])

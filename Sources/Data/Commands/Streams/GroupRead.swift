@@ -10,7 +10,8 @@ package struct GroupRead: WriteOperation {
     var ids: [StreamID] = []
     var group: Bytes = []
     var consumer: Bytes = []
-    /// Whether reading pending entries counts as a redelivery. Release 0.2.0 can't do that, so only the leader sets it, from level 3 on.
+    /// Whether reading pending entries counts as a redelivery. Release 0.2.0 does not support that, so the leader sets it, from feature
+    /// level 3 on.
     package var countsRedelivery: Bool = false
 
     package static let commands: [DataCommand] = .single(
@@ -35,7 +36,7 @@ package struct GroupRead: WriteOperation {
     package var name: String { countsRedelivery ? "group read again" : "group read" }
     package var variants: [GroupRead] { [GroupRead(), GroupRead(countsRedelivery: true)] }
     package var mayAnswerManyElements: Bool { true }
-    /// False for several keys or for pending entries: steps would truncate an oversized answer at a different entry than `apply`.
+    /// False for several keys or for pending entries, where steps would cut off an oversized answer at a different entry than `apply` does.
     package var hasSameEffectInSteps: Bool { keys.count == 1 && !readsPending }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -62,8 +63,9 @@ package struct GroupRead: WriteOperation {
         return .items(answer)
     }
 
-    /// Phase n reads the nth stream. `progress.outcomes` holds the earlier streams' answers, followed by this stream's entries, and
-    /// `progress.count` is the size of all entries. `progress.numbers` holds the number of those answers, and the last entry's ID.
+    /// Runs one step. Phase n reads the nth stream. `progress.outcomes` holds the answers of the finished streams, followed by the current
+    /// stream's entries so far. `progress.count` is the size of all entries in bytes. `progress.numbers` holds the number of finished
+    /// answers, and the last entry's ID.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard progress.phase > 0 else {
             let isShort = count.map { $0 <= progress.affordableCount(OpenGroup.workPerPendingEntry * keys.count) } ?? false
@@ -169,7 +171,7 @@ package struct GroupRead: WriteOperation {
         }
         guard let last = entries.last?.streamID else { return [] }
         for entry in pending {
-            // After `XGROUP SETID` an entry may be delivered again, even while it is pending.
+            // After `XGROUP SETID`, an entry that is still pending may be delivered again. Remove its earlier delivery.
             if try open.removePending(entry.streamID, from: &rows) { open.state.pendingCount = open.state.pendingCount.reduced(by: 1) }
             try open.addPending(entry.streamID, StreamDelivery(time: now, count: 1, consumer: consumer), in: &rows)
         }
@@ -179,7 +181,8 @@ package struct GroupRead: WriteOperation {
             open.state.entriesRead = nil
         }
         open.state.last = last
-        // Derive an unknown read count from the first delivered entry. Otherwise it would depend on where a step ends.
+        // If the group's read count is unknown, derive it from the first delivered entry. Using the last would make it depend on where a
+        // step ends.
         if open.state.entriesRead == nil, !context.isBelowLevel3 {
             open.state.entriesRead = try rows.entriesAdded(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)
         }

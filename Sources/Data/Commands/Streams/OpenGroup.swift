@@ -8,7 +8,6 @@ struct OpenGroup {
     /// The stored value of the group's element; nil until a new group is saved.
     private var storedValue: Bytes?
 
-    /// The work to add or remove a pending entry.
     static let workPerPendingEntry: Int = 3 * (Work.lookUp + Work.write)
 
     /// Nil if the stream or the group does not exist.

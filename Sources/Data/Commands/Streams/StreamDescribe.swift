@@ -4,7 +4,7 @@ import DecreeRows
 
 /// Returns what `XINFO` shows.
 struct StreamDescribe: ReadOperation {
-    /// The raw values are part of the wire format.
+    /// What `XINFO` asks about. The raw values are part of the wire format.
     enum Subject: Int64 {
         case stream = 0
         case groups = 1
@@ -129,7 +129,7 @@ struct StreamDescribe: ReadOperation {
     }
 
     private static func header(_ summary: [Outcome]) -> [Reply] {
-        // Clients expect a count of radix tree nodes, so report blocks. Here a block is the unit that `~` trims.
+        // Clients expect counts of Redis's radix tree, which does not exist here. Report blocks instead, the unit that `~` trims.
         let blockCount: Int64 =
             if case .integer(let count) = summary[0], count > 0 { (count - 1) / StreamTrimming.entriesPerBlock + 1 } else { 0 }
         let firstID: Reply = if case .items(let entry) = summary[5], let id = entry.first { Reply(nested: id) } else { .text("0-0") }

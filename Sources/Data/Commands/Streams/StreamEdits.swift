@@ -3,7 +3,7 @@ import DecreeRows
 
 /// Adds an entry, and returns its ID.
 struct StreamAdd: SteppedWrite {
-    /// How much of the ID the client gave. The raw values are part of the log format.
+    /// Which part of the new entry's ID the client specified. The raw values are part of the log format.
     enum ExplicitIDPart: Int64 {
         case nothing = 0
         case milliseconds = 1
@@ -108,7 +108,7 @@ struct StreamAdd: SteppedWrite {
     }
 }
 
-/// Removes entries by their IDs. Returns how many.
+/// Removes entries by their IDs, and returns the number removed.
 struct StreamRemove: WriteOperation {
     var key: Key = []
     var ids: [StreamID] = []

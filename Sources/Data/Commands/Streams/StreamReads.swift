@@ -137,7 +137,7 @@ struct StreamReadOptions {
         guard hasGroup == isForGroup else { throw RequestError("ERR Missing GROUP option for XREADGROUP") }
         let firstID = (options.index + request.count) / 2
         let keys = try request.keys(options.index..<firstID)
-        // Each repetition of a stream gets its own answer, so a short request could otherwise use unbounded memory.
+        // Limit repeated keys. Each repetition gets its own answer, so a short request could otherwise use unbounded memory.
         guard keys.count <= Self.repeatedKeysMax || keys.count - Set(keys).count <= Self.repeatedKeysMax else {
             throw RequestError(limit: "ERR the list of streams repeats keys more than \(Self.repeatedKeysMax) times: name each stream once")
         }

@@ -1,8 +1,8 @@
 import DecreeRows
 
-/// Handles the consumer groups that still refer to entries being removed.
+/// Applies `KEEPREF`, `DELREF` or `ACKED` to entries that are being removed while consumer groups may still refer to them.
 struct StreamReferences {
-    /// The raw values are part of the log format.
+    /// What happens to an entry that groups still refer to. The raw values are part of the log format.
     enum Policy: UInt8 {
         /// `KEEPREF`: a removed entry stays in the groups' pending lists.
         case keep = 0
@@ -16,7 +16,7 @@ struct StreamReferences {
     }
 
     private let policy: Policy
-    /// The groups that have pending entries.
+    /// The names of the groups that have pending entries.
     private let groups: [Bytes]
     /// No entry after this ID may be removed.
     let lastRemovableID: StreamID
@@ -31,7 +31,7 @@ struct StreamReferences {
         lastRemovableID = policy == .onlyAcknowledged ? all.map(\.state.last).min() ?? .last : .last
     }
 
-    /// The work to handle the references to one entry.
+    /// The `Work` needed to check or remove all groups' references to one entry.
     var work: Int { groups.count * (policy == .delete ? OpenGroup.workPerPendingEntry : Work.lookUp) }
 
     func allowsRemoval(of id: StreamID, from stream: Collection, in rows: some ReadableRows) throws -> Bool {

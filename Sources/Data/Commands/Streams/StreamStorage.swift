@@ -3,7 +3,6 @@ import DecreeRows
 /// A stream's metadata, stored in the `details` of its row.
 struct StreamState {
     var last: StreamID
-    /// The number of entries that were ever added.
     var entriesAdded: UInt64
     /// The highest ID that `XDEL` has removed.
     var maxDeletedID: StreamID
@@ -30,7 +29,7 @@ extension Collection {
 enum StreamSubkey {
     static let entries = ElementRange(under: [1])
     static let groups = ElementRange(under: [2])
-    /// The consumers of all groups, and then the groups' pending entries.
+    /// The subkeys of all groups' consumers, followed by those of their pending entries.
     static let consumersAndDeliveries = ElementRange(from: [3], to: [5])
 
     static func isConsumer(_ subkey: Bytes) -> Bool { subkey.first == 3 }
@@ -48,7 +47,7 @@ enum StreamSubkey {
         ElementRange(from: entry(first), to: entry(last) + [0], isReversed: isReversed)
     }
 
-    /// The range of a group's consumers. Earlier releases skip names that begin with nine 0xFF bytes, so their log entries must too.
+    /// The subkey range of a group's consumers. Before level 5 it omits names that begin with nine 0xFF bytes, as older releases did.
     static func consumers(of group: Bytes, _ rules: EntryRules) -> ElementRange {
         let prefix = consumer([], of: group)
         return rules >= .fifth ? ElementRange(under: prefix) : ElementRange(from: prefix, to: prefix + Bytes(repeating: 0xFF, count: 9))
@@ -98,9 +97,9 @@ enum StreamFields {
     }
 }
 
-/// The value of a consumer group's element.
+/// A consumer group's state, as stored in its element.
 struct StreamGroup {
-    /// The last ID that was delivered.
+    /// The ID of the last entry that was delivered to the group.
     var last: StreamID
     /// How many entries the group has read. Nil if that is unknown, because the group started mid-stream or entries were removed.
     var entriesRead: UInt64?
@@ -116,7 +115,7 @@ extension StreamGroup {
     }
 }
 
-/// The value of a consumer's element.
+/// A consumer's state, as stored in its element.
 struct StreamConsumer {
     var lastSeenAt: UInt64
     /// When the consumer last received an entry; 0 if never.
@@ -133,7 +132,7 @@ extension StreamConsumer {
     }
 }
 
-/// The value of a group's pending entry: when it was last delivered, how often, and to which consumer.
+/// A pending entry's state, as stored in its element: when it was last delivered, how often, and to which consumer.
 struct StreamDelivery {
     var time: UInt64
     var count: UInt64
@@ -151,7 +150,7 @@ extension StreamDelivery {
 }
 
 extension UInt64 {
-    /// The difference, or 0 if it would be negative.
+    /// Subtracts `amount`, and returns 0 instead of a negative result.
     func reduced(by amount: UInt64) -> UInt64 { self - Swift.min(amount, self) }
 }
 
@@ -193,7 +192,7 @@ extension ReadableRows {
         try namesAndValues(in: StreamSubkey.consumers(of: group, rules), of: stream, budget).map { ($0, StreamConsumer(bytes: $1)) }
     }
 
-    /// Returns the names and values in a range whose subkeys consist of its lower bound followed by a name.
+    /// Returns each element of the range as a name and a value. The name is the part of the subkey after the range's lower bound.
     private func namesAndValues(in range: ElementRange, of stream: Collection, _ budget: AnswerBudget) throws -> [(
         name: Bytes, value: Bytes
     )] {
@@ -218,13 +217,13 @@ extension ReadableRows {
         return rules >= .eighth ? lag.map { min($0, stream.count) } : lag
     }
 
-    /// Whether entries between `last` and `next` may be missing: one after `last` was deleted, or trimming made `next` the first entry.
+    /// Whether entries between `last` and `next` may be gone: `XDEL` deleted one after `last`, or trimming made `next` the first entry.
     func mayHaveRemoved(after last: StreamID, before next: StreamID, in stream: Collection) throws -> Bool {
         let state = stream.streamState
         return try state.maxDeletedID > last || state.entriesAdded > stream.count && firstEntry(of: stream)?.streamID == next
     }
 
-    /// How many entries were ever added up to this ID. Nil if that is unknown, because later ones may have been removed.
+    /// Returns how many entries were ever added up to this ID. Nil if that is unknown, because later entries may have been removed.
     func entriesAdded(upTo id: StreamID, in stream: Collection) throws -> UInt64? {
         let state = stream.streamState
         guard id < state.last, let first = try firstEntry(of: stream)?.streamID else { return state.entriesAdded }

@@ -1,7 +1,7 @@
 import DecreeRESP
 import DecreeRows
 
-/// Removes the oldest entries. Returns how many.
+/// Removes the oldest entries, and returns the number removed.
 struct StreamTrim: SteppedWrite {
     var key: Key = []
     var trimming = StreamTrimming()
@@ -40,7 +40,7 @@ struct StreamTrim: SteppedWrite {
     var redisCommand: CommandText { "XTRIM \(key: key) \(trimming.commandWords)" }
 }
 
-/// What `MAXLEN` and `MINID` remove.
+/// The trimming options of `XADD` and `XTRIM`: which entries `MAXLEN` or `MINID` removes.
 struct StreamTrimming: Equatable {
     enum Rule: Equatable {
         case keepAll
@@ -48,13 +48,13 @@ struct StreamTrimming: Equatable {
         case before(StreamID)
     }
 
-    /// The number of entries that Redis stores in one block. Here a block ends at every hundredth entry ever added.
+    /// The entries per block in Redis. Decree has no blocks, but trims as if one ended at every hundredth entry ever added.
     static let entriesPerBlock: Int64 = 100
 
     var rule: Rule = .keepAll
-    /// The most entries to remove. 0 sets no limit.
+    /// The maximum number of entries to remove; 0 for no limit.
     var limit: Int64 = 0
-    /// Removes only whole blocks, so that a stream of bounded length is not trimmed at every addition.
+    /// Whether to remove only whole blocks, so that a stream of bounded length is not trimmed at every addition.
     var trimsWholeBlocks: Bool = false
     var policy: StreamReferences.Policy = .keep
 
@@ -108,7 +108,7 @@ struct StreamTrimming: Equatable {
         return isLast
     }
 
-    /// Trims while skipping the entries that the policy keeps. The cursor saves the next step from examining them again.
+    /// Removes the oldest entries, skipping those that the policy keeps. A cursor keeps the next step from examining them again.
     private func trim(
         _ stream: inout OpenCollection, upTo countMax: Int, in range: ElementRange, hasAdded: Bool, _ progress: inout WriteProgress,
         _ rows: inout some Rows
@@ -132,8 +132,9 @@ struct StreamTrimming: Equatable {
         return isLast
     }
 
-    /// Returns how many `XADD … ~` commands pass between scans past the pending entries, which cost time proportional to the backlog. It is
-    /// at most half of `limit`, so that trimming keeps up, and a power of two, so that a scan is still due as the backlog changes.
+    /// Returns the interval, in `XADD … ~` commands, between full scans. A full scan goes past the pending entries, so its time grows with
+    /// their number. The interval is at most half of `limit`, so that trimming keeps up. It is a power of two, so that scans stay regular
+    /// when it changes.
     private func fullScanInterval(_ references: StreamReferences) -> UInt64 {
         guard references.pendingCount > Self.entriesPerBlock, limit > 1 else { return 1 }
         return 1 << (63 - min(references.pendingCount, UInt64(limit) / 2).leadingZeroBitCount)

@@ -2,7 +2,7 @@ import DecreeRDB
 import DecreeRows
 
 extension ReadableRows {
-    /// Reads a whole stream. `countMax` limits the entries, and each consumer's pending entries. Nil if it is too large for an answer.
+    /// Reads a whole stream; nil if it is too large for an answer. `countMax` limits the entries, and each consumer's pending entries.
     func wholeStream(_ stream: Collection, countMax: Int = .max, _ rules: EntryRules, budget: AnswerBudget = .unlimited) throws
         -> WholeStream?
     {
@@ -19,7 +19,7 @@ extension ReadableRows {
         return whole
     }
 
-    /// Reads a stream's state and groups. `budget` is charged for a reply that repeats the consumer's name for each pending entry.
+    /// Reads a stream's state and groups. `budget` is charged for the consumer's name once per pending entry, since the reply repeats it.
     func streamWithoutEntries(
         _ stream: Collection, countMax: Int = .max, bytesMax: Int = .max, _ rules: EntryRules, budget: AnswerBudget = .unlimited
     ) throws -> WholeStream? {

@@ -1,7 +1,7 @@
 /// The longest common subsequence of two values, for `LCS`.
 ///
-/// One bit records whether a byte of the other value lengthens the subsequence, so a row of the usual table is computed 64 cells at a time:
-/// Crochemore and others, "A fast and practical bit-vector algorithm for the longest common subsequence problem" (2001).
+/// Each cell of the usual dynamic programming table is stored as one bit, so a row is computed 64 cells at a time. See Crochemore and
+/// others, "A fast and practical bit-vector algorithm for the longest common subsequence problem" (2001).
 struct CommonSubsequence {
     /// The maximum number of table cells. It matches Redis's limit of 512 MiB at four bytes per cell.
     static let cellsMax: Int = 128 << 20
@@ -15,8 +15,8 @@ struct CommonSubsequence {
     private let one: [UInt8]
     private let other: [UInt8]
     private let wordCount: Int
-    /// One row of bits for each byte of `one`. Bit `j` is 0 if byte `j` of `other` lengthens the subsequence found with the bytes before
-    /// it.
+    /// The dynamic programming table, with one row of bits for each byte of `one`. Bit `j` is 0 if including byte `j` of `other` makes the
+    /// common subsequence longer.
     private let rows: [UInt64]
     let length: Int
 

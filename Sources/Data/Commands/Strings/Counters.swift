@@ -60,9 +60,9 @@ package struct Increment: WriteOperation {
 /// Adds to a decimal number, and returns the sum. A key that does not exist counts as 0.
 struct IncrementDecimal: WriteOperation {
     var key: Key = []
-    /// The text of a `DecimalNumber`.
+    /// The amount to add, as the text of a `DecimalNumber`.
     var amount: Bytes = []
-    /// The longest result that the proposer's settings allow, as in `Append`.
+    /// The maximum length of the result, from the cluster settings of the node that proposed the write (see `Append`).
     var resultBytesMax: UInt32 = .max
 
     static let commands: [DataCommand] = .single(

@@ -3,7 +3,7 @@ package import DecreeRows
 
 /// Sets the value of a key if a condition holds.
 ///
-/// The rare options share one box, so that a plain `SET` is cheap to copy.
+/// The rarely used options are stored out of line, so that a plain `SET` is cheap to copy.
 package struct SetString: WriteOperation {
     package enum Condition: Hashable, Sendable {
         case always
@@ -27,7 +27,7 @@ package struct SetString: WriteOperation {
 
     package var key: Key
     package var value: Bytes
-    /// The boxed options; nil if all of them have their defaults.
+    /// The options, stored on the heap; nil if all of them have their defaults.
     private var box: Box?
 
     package init(
@@ -49,7 +49,7 @@ package struct SetString: WriteOperation {
     /// The key's new TTL. Nil has the same effect as `unlimited`, but gives a shorter log entry that needs no timestamp.
     package var timeToLive: TimeToLive? { options.timeToLive }
 
-    /// A copy of this write with the feature level 3 behavior of `KEEPTTL`. Nil without `KEEPTTL`.
+    /// A copy of this write in which `KEEPTTL` also keeps a collection's TTL, as it does from feature level 3 on. Nil without `KEEPTTL`.
     package var keepingCollectionTTL: SetString? {
         guard timeToLive == .unchanged else { return nil }
         var set = self
@@ -131,7 +131,7 @@ package struct SetString: WriteOperation {
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
     package var inlineKey: Key? { key }
 
-    // A plain `SET` encodes only zero flags and its value. It is so frequent that the next three members bypass `OperandCoder` for it.
+    // A plain `SET` is so frequent that the next three members bypass `OperandCoder` for it. It encodes only zero flags and its value.
     package var erased: AnyWrite {
         AnyWrite(self, box == nil ? OperandSummary(keys: .one(key), byteCount: key.count + value.count + 11, hasTTL: false) : summary)
     }

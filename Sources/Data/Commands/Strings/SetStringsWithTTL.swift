@@ -25,7 +25,7 @@ enum ExistenceCondition: UInt8 {
     var commandWords: CommandText { self == .always ? "" : self == .ifNoneExists ? "NX" : "XX" }
 }
 
-/// Sets all pairs with one TTL, or none of them.
+/// Sets all pairs with one TTL, or sets none if the condition does not hold.
 struct SetStringsWithTTL: WriteOperation {
     var pairs: [SetStrings.Pair] = []
     var condition: ExistenceCondition = .always

@@ -30,7 +30,6 @@ package struct GetStrings: ReadOperation, SplitsByShard {
     }
 }
 
-/// Returns the length of a value.
 struct GetLength: ReadOperation {
     var key: Key = []
 
@@ -47,7 +46,7 @@ struct GetLength: ReadOperation {
     }
 }
 
-/// Returns a part of a value. Nil only if the key does not exist.
+/// Returns a substring of a value. The outcome is nil only if the key does not exist.
 struct GetRange: ReadOperation {
     var key: Key = []
     var range = ValueRange()

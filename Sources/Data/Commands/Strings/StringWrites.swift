@@ -153,7 +153,6 @@ struct SetRange: WriteOperation {
     var redisCommand: CommandText { "SETRANGE \(key: key) \(offset) \(part)" }
 }
 
-/// Deletes a key, and returns its value.
 package struct GetAndDelete: WriteOperation {
     package var key: Key
 

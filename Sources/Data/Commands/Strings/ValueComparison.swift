@@ -4,7 +4,7 @@ import DecreeRows
 
 /// A condition on a string's value, for `SET` and `DELEX`. `IFEQ` is not included: it has its own operations at a lower feature level.
 struct ValueComparison: Equatable {
-    /// The raw values are part of the log format.
+    /// How the value is compared. The raw values are part of the log format.
     enum Kind: UInt8 {
         case differs = 0
         case digestEquals = 1
@@ -20,7 +20,7 @@ struct ValueComparison: Equatable {
         coder.string(&operand)
     }
 
-    /// Whether the condition holds for `value`. Nil, for a missing key, differs from every value.
+    /// Whether the condition holds for `value`. Nil means a missing key, which differs from every value.
     func holds(for value: Bytes?) -> Bool {
         switch kind {
         case .differs: value != operand

@@ -7,8 +7,8 @@ struct ValueRange: Hashable, Sendable {
     var through: Int64?
     var isInBits: Bool = false
 
-    /// Whether both positions are negative and in the wrong order. `positions` can miss that, since it clamps positions before the value to
-    /// its start. Redis checks this for all of these commands except `BITPOS`.
+    /// Whether both positions are negative, and the first lies after the last. `positions` can miss this, since it clamps both to the
+    /// value's start. Redis checks it for `GETRANGE` and `BITCOUNT`, but not for `BITPOS`.
     var isReversed: Bool {
         guard let through else { return false }
         return from < 0 && through < 0 && from > through
