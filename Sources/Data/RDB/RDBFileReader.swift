@@ -85,7 +85,7 @@ package struct RDBFileReader {
         guard version >= 5 else { return }
         let end = offset
         let stored: UInt64
-        do { stored = try reader.bits() } catch { throw fileError(error) }
+        do { stored = try reader.uint64() } catch { throw fileError(error) }
         // Redis writes 0 if checksums are switched off.
         guard stored != 0 else { return }
         var checksum = RDBChecksum()

@@ -75,7 +75,7 @@ struct RDBReader {
     }
 
     /// Reads an unsigned little-endian integer of eight bytes.
-    mutating func bits() throws -> UInt64 { UInt64(bitPattern: try number(byteCount: 8)) }
+    mutating func uint64() throws -> UInt64 { UInt64(bitPattern: try number(byteCount: 8)) }
 
     mutating func bigEndian(byteCount: Int) throws -> UInt64 { try take(byteCount).reduce(0) { $0 << 8 | UInt64($1) } }
 
@@ -156,11 +156,11 @@ struct RDBReader {
         return elements
     }
 
-    mutating func listpack() throws -> [Bytes] { try packed(PackedList.decodeListpack) }
-    mutating func ziplist() throws -> [Bytes] { try packed(PackedList.decodeZiplist) }
+    mutating func listpack() throws -> [Bytes] { try packedItems(PackedList.decodeListpack) }
+    mutating func ziplist() throws -> [Bytes] { try packedItems(PackedList.decodeZiplist) }
 
     /// Reads and decodes a packed string. Returns no items if the string was skipped.
-    mutating func packed(_ decode: (Bytes) throws -> [Bytes]) throws -> [Bytes] {
+    mutating func packedItems(_ decode: (Bytes) throws -> [Bytes]) throws -> [Bytes] {
         let bytes = try text()
         return bytes.isEmpty && skippedByteCount != nil ? [] : try decode(bytes)
     }

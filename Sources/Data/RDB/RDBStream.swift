@@ -155,12 +155,12 @@ extension RDBReader {
         var pending: [StreamID: WholeStream.Delivery] = [:]
         for _ in 0..<(try length()) {
             let id = try rawID()
-            pending[id] = WholeStream.Delivery(id: id, time: try bits(), count: try length())
+            pending[id] = WholeStream.Delivery(id: id, time: try uint64(), count: try length())
         }
         var consumers = try list { reader in
             let name = try reader.text()
-            let lastSeenAt = try reader.bits()
-            let lastActiveAt = type.rawValue >= RDBType.streamVersion3.rawValue ? try reader.bits() : lastSeenAt
+            let lastSeenAt = try reader.uint64()
+            let lastActiveAt = type.rawValue >= RDBType.streamVersion3.rawValue ? try reader.uint64() : lastSeenAt
             let own = try reader.deliveries(from: &pending)
             return WholeStream.Consumer(
                 // Redis stores -1 for a consumer that never received an entry.

@@ -14,10 +14,10 @@ struct RDBValueReader {
         case .ziplistQuicklist: try readInChunks(&reader, RDBChunk.list) { try $1 += $0.ziplist() }
         case .listpackQuicklist: try readInChunks(&reader, RDBChunk.list) { try $1 += Self.quicklistNode(&$0) }
         case .set: try readInChunks(&reader, RDBChunk.set) { try $1.append($0.text()) }
-        case .intset: try emitChunk(.set(try reader.packed(PackedList.decodeIntset)))
+        case .intset: try emitChunk(.set(try reader.packedItems(PackedList.decodeIntset)))
         case .listpackSet: try emitChunk(.set(try reader.listpack()))
         case .sortedSet:
-            try readInChunks(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.bits()))) }
+            try readInChunks(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.uint64()))) }
         case .sortedSetWithTextScores:
             try readInChunks(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Self.readTextScore(&$0))) }
         case .ziplistSortedSet, .listpackSortedSet:
@@ -25,7 +25,7 @@ struct RDBValueReader {
             try emitChunk(
                 .sortedSet(try Self.tupleStarts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) }))
         case .hash: try readInChunks(&reader, RDBChunk.hash) { try $1.append(RDBValue.Field(name: $0.text(), value: $0.text())) }
-        case .zipmapHash: try emitHashFields(try reader.packed(PackedList.decodeZipmap))
+        case .zipmapHash: try emitHashFields(try reader.packedItems(PackedList.decodeZipmap))
         case .ziplistHash: try emitHashFields(try reader.ziplist())
         case .listpackHash: try emitHashFields(try reader.listpack())
         case .hashWithTTLs:

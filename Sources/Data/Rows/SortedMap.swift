@@ -12,8 +12,8 @@ package struct SortedMap: Sendable {
         fileprivate var offset: Int
     }
 
-    /// A sorted run of entries. `sortPrefixes` stores each key's `sortPrefix` contiguously. Most keys differ in it, so a search reads few full
-    /// keys.
+    /// A sorted run of entries. `sortPrefixes` stores each key's `sortPrefix` contiguously. Most keys differ in it, so a search reads few
+    /// full keys.
     fileprivate struct Block: Sendable {
         private(set) var entries: [Entry]
         private(set) var sortPrefixes: [UInt64]

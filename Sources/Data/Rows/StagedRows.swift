@@ -126,7 +126,7 @@ package struct StagedRows: Rows {
         for change in changes.rows where Database(of: change.key) == database { _ = try remove(change.key) }
     }
 
-    package func added(to database: Database) -> Int64 {
+    package func keyCountChange(in database: Database) -> Int64 {
         database == .first ? addedKeyCount - addedOtherDatabaseCounts.total : addedOtherDatabaseCounts[database]
     }
 

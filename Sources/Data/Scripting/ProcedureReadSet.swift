@@ -8,7 +8,7 @@ final class ProcedureReadSet: ReadableRows {
     let time: UInt64
     private let source: RowSource
     /// The keys and rows read so far. They must still be unchanged when the procedure's effects are applied from the log.
-    private(set) var all: [ProcedureResult.KeyAndRow] = []
+    private(set) var keysAndRows: [ProcedureResult.KeyAndRow] = []
     private var index = KeyListIndex()
     /// The databases that a flush has emptied. A nil element means all databases.
     private var flushedDatabases: Set<Database?> = []
@@ -23,19 +23,19 @@ final class ProcedureReadSet: ReadableRows {
         self.source = source
     }
 
-    private func position(of key: Key) -> Int? { index.position(of: key, among: all.count) { all[$0].key } }
+    private func position(of key: Key) -> Int? { index.position(of: key, among: keysAndRows.count) { keysAndRows[$0].key } }
 
     /// Loads those of `keys` that are not known yet, in one batch.
     func loadRows(_ keys: [[UInt8]]) throws {
         try source.fetched?.fetch(keys)
-        if all.isEmpty { all.reserveCapacity(keys.count) }
+        if keysAndRows.isEmpty { keysAndRows.reserveCapacity(keys.count) }
         for key in keys where position(of: key) == nil { try loadRow(key) }
     }
 
     @discardableResult private func loadRow(_ key: Key) throws -> FoundRow? {
         let row = try source.row(of: key).flatMap { hasExpiryPassed($0.expiresAt, at: time) ? nil : $0 }
-        all.append((key, row))
-        index.update(count: all.count) { all[$0].key }
+        keysAndRows.append((key, row))
+        index.update(count: keysAndRows.count) { keysAndRows[$0].key }
         return row
     }
 
@@ -65,7 +65,7 @@ final class ProcedureReadSet: ReadableRows {
 
     private func row(of key: [UInt8]) throws -> FoundRow? {
         if !flushedDatabases.isEmpty, flushedDatabases.contains(nil) || flushedDatabases.contains(Database(of: key)) { return nil }
-        if let position = position(of: key) { return all[position].row }
+        if let position = position(of: key) { return keysAndRows[position].row }
         guard keysMissedInTrialRun == nil else {
             keysMissedInTrialRun?.append(key)
             return nil

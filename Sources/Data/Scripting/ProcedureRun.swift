@@ -127,12 +127,12 @@ final class ProcedureRun {
         answer.reply = reply
         let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let result = ProcedureResult(
-            transaction: effects, readSet: (readSet.all, source.featureLevel),
+            transaction: effects, readSet: (readSet.keysAndRows, source.featureLevel),
             writtenRows: isBudgeted || hasFlushedAllKeys ? [] : rows.changedRows,
             stagedChanges: isBudgeted && !writes.isEmpty ? rows.changes : nil)
         let bound = engine.parser.commandBytesMax
         // Estimate first, since the exact size requires hashing long values.
-        let roughCount = readSet.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
+        let roughCount = readSet.keysAndRows.reduce(Command.mutation(.transaction(effects)).byteCount) {
             $0 + $1.key.count + Self.expectedRowBytesMax
         }
         let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transactionWithReadChecks)).byteCount
@@ -248,7 +248,7 @@ final class ProcedureRun {
         if let computed = write.operation.computed { return try outcome(ofEffects: computed) }
         // A cross-shard run needs no level check, since it logs only the resulting rows.
         guard keys == nil || write.code.level <= source.featureLevel else {
-            throw refusal(below: FeatureLevel(rawValue: write.code.level))
+            throw featureLevelError(below: FeatureLevel(rawValue: write.code.level))
         }
         let byteCount = command.byteCount
         try enforceMemoryLimit(effectByteCount + byteCount)
@@ -281,7 +281,7 @@ final class ProcedureRun {
 
     /// Returns the error for a command that needs a higher feature level. If the script has already written or published, the code is
     /// `ERR`, because `UNAVAILABLE` would make the client resend the script and repeat those effects.
-    private func refusal(below level: FeatureLevel) -> RequestError {
+    private func featureLevelError(below level: FeatureLevel) -> RequestError {
         let failure = ServiceFailure.featureLevelNotReached(level)
         let hasEffects = !writes.isEmpty || !answer.publications.isEmpty
         return RequestError(hasEffects ? "ERR \(failure.codeAndText.text)" : failure.errorText)
@@ -294,7 +294,7 @@ final class ProcedureRun {
             throw RequestError("ERR a script can't empty one database while others have keys: send FLUSHDB by itself")
         }
         try withRowAccess { try readSet.flush(database, on: &rows) }
-        keysAddedBeforeFlush[database] = rows.added(to: database)
+        keysAddedBeforeFlush[database] = rows.keyCountChange(in: database)
         writes.append(.mutation(.write(Flush(database: database))))
         return .done
     }
@@ -370,7 +370,7 @@ final class ProcedureRun {
         for (number, size) in stored.enumerated() {
             guard let database = Database(Int64(number)) else { break }
             let before = keysAddedBeforeFlush[database].map { -$0 } ?? (rows.isCleared ? 0 : size ?? 0)
-            sizes[database] = max(0, before + rows.added(to: database))
+            sizes[database] = max(0, before + rows.keyCountChange(in: database))
         }
         return sizes
     }
@@ -498,7 +498,7 @@ extension ProcedureRun: ScriptCallbacks {
             throw RequestError("ERR Write commands are not allowed from read-only scripts.")
         }
         // Log only the script's first ACL denial, since a script can catch the error and retry endlessly.
-        if let denial = denial(of: arguments, logs: !hasHadACLDenial && !source.isDryRun) {
+        if let denial = aclDenial(of: arguments, logs: !hasHadACLDenial && !source.isDryRun) {
             hasHadACLDenial = true
             throw denial
         }
@@ -518,7 +518,7 @@ extension ProcedureRun: ScriptCallbacks {
     }
 
     /// Returns the ACL error if the user who runs the script may not send this command, and otherwise nil.
-    private func denial(of arguments: Arguments, logs: Bool) -> RequestError? {
+    private func aclDenial(of arguments: Arguments, logs: Bool) -> RequestError? {
         procedure.user.flatMap {
             engine.commands.denial(of: arguments, in: database, user: String(decoding: $0, as: UTF8.self), logs: logs)
         }
@@ -527,7 +527,7 @@ extension ProcedureRun: ScriptCallbacks {
     func mayCall(_ arguments: Arguments) -> CallPermission {
         guard engine.commands.description(of: arguments[0]) != nil else { return .unknownCommand }
         guard (try? engine.commands.command(of: arguments)) != nil else { return .wrongArguments }
-        return denial(of: arguments, logs: false) == nil ? .granted : .denied
+        return aclDenial(of: arguments, logs: false) == nil ? .granted : .denied
     }
 
     func log(level: Int, _ text: String) { if !source.isDryRun { engine.log("script: \(text)") } }

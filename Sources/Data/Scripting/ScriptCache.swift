@@ -8,7 +8,7 @@ package final class ScriptCache: Sendable {
     private struct State {
         var sources: [HashedKey: [UInt8]] = [:]
         /// Each source's hash. `EVAL` sends the same source repeatedly, and a lookup costs a tenth of computing SHA-1.
-        var hashes: [HashedKey: [UInt8]] = [:]
+        var hashesBySource: [HashedKey: [UInt8]] = [:]
         var hashesOldestFirst: Deque<[UInt8]> = []
         var byteCount: Int = 0
     }
@@ -31,18 +31,18 @@ package final class ScriptCache: Sendable {
     package func source(of hash: [UInt8]) -> [UInt8]? { state.withLock { $0.sources[HashedKey(hash)] } }
 
     @discardableResult package func insert(_ source: [UInt8]) -> (hash: [UInt8], isNew: Bool) {
-        if let hash = state.withLock({ $0.hashes[HashedKey(source)] }) { return (hash, false) }
+        if let hash = state.withLock({ $0.hashesBySource[HashedKey(source)] }) { return (hash, false) }
         let hash = SHA1.hexadecimal(source)
         return state.withLock { state in
             guard state.sources[HashedKey(hash)] == nil else { return (hash, false) }
             state.sources[HashedKey(hash)] = source
-            state.hashes[HashedKey(source)] = hash
+            state.hashesBySource[HashedKey(source)] = hash
             state.hashesOldestFirst.append(hash)
             state.byteCount += source.count + Self.overheadBytes
             while state.byteCount > Self.byteCountMax, state.hashesOldestFirst.count > 1,
                 let oldest = state.sources.removeValue(forKey: HashedKey(state.hashesOldestFirst.removeFirst()))
             {
-                state.hashes[HashedKey(oldest)] = nil
+                state.hashesBySource[HashedKey(oldest)] = nil
                 state.byteCount -= oldest.count + Self.overheadBytes
             }
             return (hash, true)

@@ -106,24 +106,25 @@ final class ScriptMachine {
     private func makeMachine() -> OpaquePointer? {
         let host = ScriptHost(
             owner: Unmanaged.passUnretained(self).toOpaque(),
-            call: { owner, arguments, count, version in ScriptMachine.at(owner).call(arguments, count, version) },
+            call: { owner, arguments, count, version in ScriptMachine.fromOwner(owner).call(arguments, count, version) },
             mayCall: { owner, arguments, count in
-                Arguments.lend(arguments, count) { ScriptMachine.at(owner).caller?.mayCall($0) ?? .denied }.rawValue
+                Arguments.lend(arguments, count) { ScriptMachine.fromOwner(owner).caller?.mayCall($0) ?? .denied }.rawValue
             },
-            log: { owner, level, text in ScriptMachine.at(owner).caller?.log(level: Int(level), String(decoding: text.bytes, as: UTF8.self))
+            log: { owner, level, text in
+                ScriptMachine.fromOwner(owner).caller?.log(level: Int(level), String(decoding: text.bytes, as: UTF8.self))
             },
             hash: { _, text, digits in
                 for (index, digit) in SHA1.hexadecimal([UInt8](text.bytes)).enumerated() { digits?[index] = CChar(digit) }
             },
-            charge: { owner, steps in ScriptMachine.at(owner).caller?.shouldStop(after: steps) ?? false ? 1 : 0 },
+            charge: { owner, steps in ScriptMachine.fromOwner(owner).caller?.shouldStop(after: steps) ?? false ? 1 : 0 },
             write: { owner, bytes, count in
-                ScriptMachine.at(owner).output += UnsafeRawBufferPointer(start: bytes, count: count)
+                ScriptMachine.fromOwner(owner).output += UnsafeRawBufferPointer(start: bytes, count: count)
             })
         machine = ScriptMachineCreate(host, memoryBytesMax)
         return machine
     }
 
-    private static func at(_ owner: UnsafeMutableRawPointer?) -> ScriptMachine {
+    private static func fromOwner(_ owner: UnsafeMutableRawPointer?) -> ScriptMachine {
         guard let owner else { fatalError("invariant violated: a Lua callback has its owner") }
         return Unmanaged<ScriptMachine>.fromOpaque(owner).takeUnretainedValue()
     }

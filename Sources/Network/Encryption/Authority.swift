@@ -18,7 +18,7 @@ package struct Authority: Sendable {
     ]
 
     /// Caches the last parsed `Authority`. Tools load theirs for each connection, and a system trusts over a hundred CAs.
-    private static let last = Mutex<Authority?>(nil)
+    private static let lastParsed = Mutex<Authority?>(nil)
 
     private let certificates: [NIOSSLCertificate]
     let roots: [Certificate]
@@ -26,11 +26,11 @@ package struct Authority: Sendable {
     let needsCustomVerification: Bool
 
     package init(_ certificates: [NIOSSLCertificate]) {
-        let known = Self.last.withLock { $0?.certificates == certificates ? $0 : nil }
+        let known = Self.lastParsed.withLock { $0?.certificates == certificates ? $0 : nil }
         let roots = known?.roots ?? certificates.compactMap(Certificate.init)
         (self.certificates, self.roots) = (certificates, roots)
         needsCustomVerification = known?.needsCustomVerification ?? !Set(roots.map(\.subject)).isSuperset(of: roots.map(\.issuer))
-        Self.last.withLock { [self] in $0 = self }
+        Self.lastParsed.withLock { [self] in $0 = self }
     }
 
     package func add(to configuration: inout TLSConfiguration) {

@@ -41,7 +41,8 @@ final class HTTPConnection: ChannelInboundHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         guard state.connections.count < state.limits.connectionsMax else {
-            return end(context, with: .line("\(state.limits.connectionsMax) connections are open already: close one", status: 503))
+            return sendLastAnswer(
+                context, with: .line("\(state.limits.connectionsMax) connections are open already: close one", status: 503))
         }
         state.connections[ObjectIdentifier(context.channel)] = context.channel
         close(context, after: state.limits.idleTimeout)
@@ -69,8 +70,8 @@ final class HTTPConnection: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         switch error {
         case is RequestSizeLimiter.Exceeded:
-            end(context, with: .line("a request may have \(state.limits.requestBytesMax) bytes", status: 431))
-        case is HTTPParserError: end(context, with: .line("this port speaks HTTP: send GET /", status: 400))
+            sendLastAnswer(context, with: .line("a request may have \(state.limits.requestBytesMax) bytes", status: 431))
+        case is HTTPParserError: sendLastAnswer(context, with: .line("this port speaks HTTP: send GET /", status: 400))
         default: context.close(promise: nil)
         }
     }
@@ -81,7 +82,7 @@ final class HTTPConnection: ChannelInboundHandler {
         let request = queuedRequests.removeFirst()
         guard request.method == .GET || request.method == .HEAD else {
             let line = HTTPAnswer.line("only GET and HEAD are answered here", status: 405, fields: [.init("Allow", "GET, HEAD")])
-            return end(context, with: line)
+            return sendLastAnswer(context, with: line)
         }
         let path = request.uri.prefix { $0 != "?" }
         if let refusal = access?.refusal(of: String(path), authorization: request.headers.first(name: "Authorization")) {
@@ -96,7 +97,7 @@ final class HTTPConnection: ChannelInboundHandler {
     }
 
     /// Sends the connection's last answer.
-    private func end(_ context: ChannelHandlerContext, with answer: HTTPAnswer) {
+    private func sendLastAnswer(_ context: ChannelHandlerContext, with answer: HTTPAnswer) {
         guard !isClosing else { return }
         isClosing = true
         close(context, after: state.limits.requestTimeout)

@@ -33,7 +33,7 @@ struct DatagramBatch {
     mutating func append(_ message: NodeMessage) -> Bool { append { bytes, _ in bytes.writeSection(message) } }
 
     private mutating func append(section write: (inout ByteBuffer, _ version: UInt8) -> Void) -> Bool {
-        let frame = open()
+        let frame = frameForAppending()
         let start = current.writerIndex
         write(&current, frame.version)
         return fit(sectionAt: start)
@@ -50,7 +50,7 @@ struct DatagramBatch {
     }
 
     /// Returns the frame for the next section, and opens one if needed.
-    private mutating func open() -> FrameCodec.OpenFrame {
+    private mutating func frameForAppending() -> FrameCodec.OpenFrame {
         if isSent {
             current.clear()
             isSent = false

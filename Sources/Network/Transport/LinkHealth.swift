@@ -13,11 +13,11 @@ package struct LinkHealth: Hashable, Sendable {
         case streamOut
     }
 
-    private let since: NIODeadline
+    private let createdAt: NIODeadline
     private var lastActivity: [NIODeadline?]
 
     package init(since now: NIODeadline) {
-        since = now
+        createdAt = now
         lastActivity = Direction.allCases.map { _ in nil }
     }
 
@@ -25,7 +25,7 @@ package struct LinkHealth: Hashable, Sendable {
 
     /// Whether anything got through in this direction within `limit`. A link that is younger than `limit` always counts as working.
     package func isWorking(_ direction: Direction, at now: NIODeadline, within limit: TimeAmount) -> Bool {
-        now - (lastActivity[direction.rawValue] ?? since) <= limit
+        now - (lastActivity[direction.rawValue] ?? createdAt) <= limit
     }
 
     /// Whether the peer has sent anything within `limit`, and both streams work. The streams get five times as long, since on a busy link

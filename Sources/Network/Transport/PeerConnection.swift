@@ -30,7 +30,7 @@ final class PeerConnection {
 
     private let peer: NodeID
     private let peerName: String
-    private let name: PeerResolver
+    private let resolver: PeerResolver
     private let codec: FrameCodec
     private let limits: TransportLimits
     private let encryption: Encryption?
@@ -61,14 +61,14 @@ final class PeerConnection {
     private static let abortedHandshakesMax: Int = 3
 
     init(
-        peer: NodeDescription, name: PeerResolver, codec: FrameCodec, limits: TransportLimits, encryption: Encryption?,
+        peer: NodeDescription, resolver: PeerResolver, codec: FrameCodec, limits: TransportLimits, encryption: Encryption?,
         eventLoop: any EventLoop, counts: SharedCounters, delegate: any PeerConnectionDelegate
     ) {
         self.peer = peer.id
         peerName = peer.name
         self.encryption = encryption
         isPlain = encryption == nil
-        self.name = name
+        self.resolver = resolver
         self.codec = codec
         self.limits = limits
         self.eventLoop = eventLoop
@@ -119,7 +119,7 @@ final class PeerConnection {
         if silentTime > limits.streamSilenceMax {
             stream.close()
         } else {
-            probe()
+            queueProbe()
         }
     }
 
@@ -128,7 +128,7 @@ final class PeerConnection {
     /// Redials or probes immediately, because the peer has just dialled this node and so is up. This spares queued messages the backoff,
     /// and gets this node's hello to the peer, whose queries are waiting for it.
     func peerHasDialled() {
-        if isOpen { return probe() }
+        if isOpen { return queueProbe() }
         guard case .waiting(let timer) = state else { return }
         timer.cancel()
         dial()
@@ -137,7 +137,7 @@ final class PeerConnection {
     func stop() {
         let previous = state
         state = .stopped
-        name.stop()
+        resolver.stop()
         _ = queue.discard()
         switch previous {
         case .waiting(let timer): timer.cancel()
@@ -150,7 +150,7 @@ final class PeerConnection {
 
     private func dial() {
         state = .dialling
-        name.addresses { [weak self] addresses in self?.connect(to: addresses) }
+        resolver.addresses { [weak self] addresses in self?.connect(to: addresses) }
     }
 
     private func connect(to addresses: [SocketAddress]) {
@@ -168,7 +168,7 @@ final class PeerConnection {
                 }
             }
             .resolver(KnownAddresses(addresses: addresses, eventLoop: eventLoop))
-            .connect(host: name.address.host, port: name.address.port)
+            .connect(host: resolver.address.host, port: resolver.address.port)
             .assumeIsolated()
             .whenFailure { [weak self] _ in self?.dialFailed() }
     }
@@ -187,10 +187,10 @@ final class PeerConnection {
     private func dialFailed() {
         // Drop the messages that waited for this failed attempt, since they are stale by now. Paxos resends what still matters.
         counts.value.queueDropped += queue.discard()
-        wait()
+        scheduleRedial()
     }
 
-    private func wait() {
+    private func scheduleRedial() {
         guard !isStopped else { return }
         var generator = SystemRandomNumberGenerator()
         let timer = eventLoop.assumeIsolated().scheduleTask(in: backoff.wait(using: &generator)) { [weak self] in
@@ -210,7 +210,7 @@ final class PeerConnection {
         return (try? stream.channel?.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
     }
 
-    private func probe() {
+    private func queueProbe() {
         let probe = nextProbe()
         if let key = keyMessage(isNew: false) { queue.append(key) }
         queue.append(probe)
@@ -219,7 +219,7 @@ final class PeerConnection {
 
     /// Returns the message with a new datagram key, to send before the latest probe. Nil if no new key is needed.
     private func keyMessage(isNew: Bool) -> LinkMessage? {
-        guard !isPlain, let key = delegate?.datagramKey(before: probes.last, isNew: isNew) else { return nil }
+        guard !isPlain, let key = delegate?.datagramKey(before: probes.lastNumber, isNew: isNew) else { return nil }
         return .datagramKey(number: key.number, bytes: key.bytes)
     }
 
@@ -233,7 +233,7 @@ extension PeerConnection: StreamDelegate {
         state = .open(stream)
         if hasBeenOpen { counts.value.reconnects += 1 }
         hasBeenOpen = true
-        probes = StreamProbes(after: probes.last)
+        probes = StreamProbes(after: probes.lastNumber)
         isAnswering = false
         channelByteCount = 0
         silentTime = .zero
@@ -276,7 +276,7 @@ extension PeerConnection: StreamDelegate {
         if isAnswering { delegate?.connectionAnswered() }
     }
 
-    func stream(_ stream: StreamHandler, failed error: WireError) { counts.drop(error, "\(name.address) answered with \(error)") }
+    func stream(_ stream: StreamHandler, failed error: WireError) { counts.drop(error, "\(resolver.address) answered with \(error)") }
 
     func stream(_ stream: StreamHandler, read byteCount: Int) { counts.value.streamBytesReceived += UInt64(byteCount) }
 
@@ -299,7 +299,7 @@ extension PeerConnection: StreamDelegate {
         isAnswering = false
         channelByteCount = 0
         codec.reconnects(to: peer)
-        wait()
+        scheduleRedial()
         delegate?.connectionLost()
     }
 }

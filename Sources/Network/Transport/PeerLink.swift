@@ -24,7 +24,7 @@ final class PeerLink {
     private var health = LinkHealth(since: .now())
     private var batch: DatagramBatch
     private let datagramByteCountMax: Int
-    private let address: PeerResolver
+    private let resolver: PeerResolver
     /// The peer's address at which the connection succeeded. Its host name may resolve to several.
     private var connectedAddress: SocketAddress?
     /// Whether this machine's routes or firewall block datagrams to the peer. This is logged once.
@@ -62,14 +62,14 @@ final class PeerLink {
         self.codec = codec
         reachability = usesDatagrams ? Reachability(firstNumber: .random(in: 0...UInt64.max)) : nil
         batch = DatagramBatch(codec: codec, peer: peer.id, byteCountMax: datagramByteCountMax)
-        address = PeerResolver(peer.peer, lookupTimeout: limits.lookUpTimeout, eventLoop: eventLoop, lookUp: lookUp)
+        resolver = PeerResolver(peer.peer, lookupTimeout: limits.lookUpTimeout, eventLoop: eventLoop, lookUp: lookUp)
         connection = PeerConnection(
-            peer: peer, name: address, codec: codec, limits: limits, encryption: encryption, eventLoop: eventLoop, counts: counts,
+            peer: peer, resolver: resolver, codec: codec, limits: limits, encryption: encryption, eventLoop: eventLoop, counts: counts,
             delegate: self)
     }
 
     /// The address for datagrams to the peer. Nil while none can be sent.
-    private var datagramAddress: SocketAddress? { maySendDatagrams ? connectedAddress ?? address.knownAddresses.first : nil }
+    private var datagramAddress: SocketAddress? { maySendDatagrams ? connectedAddress ?? resolver.knownAddresses.first : nil }
 
     /// Whether datagrams may be sent. If encryption is on, the peer must first have this node's key, unless the peer still uses plaintext.
     private var maySendDatagrams: Bool {
@@ -147,7 +147,7 @@ final class PeerLink {
                 counts.value.datagramsSent += 1
                 counts.value.datagramBytesSent += UInt64(sealed.readableBytes)
             case .full: counts.value.queueDropped += 1
-            case .refused(let error): refused(error)
+            case .refused(let error): handleSendError(error)
             }
         }
         connection?.flush()
@@ -155,7 +155,7 @@ final class PeerLink {
 
     /// Handles the kernel's refusal to send a datagram. All messages switch to the stream immediately, instead of after missed echoes, and
     /// stay there until a probe is answered again.
-    private func refused(_ error: Int32) {
+    private func handleSendError(_ error: Int32) {
         counts.value.sendErrors += 1
         reachability?.markUnreachable()
         guard !areDatagramsBlocked else { return }
@@ -170,12 +170,12 @@ final class PeerLink {
         let overdueCount = heldMessages.prefix { $0.since + Self.holdTimeMax < now }.count
         heldMessages.removeFirst(overdueCount)
         counts.value.queueDropped += UInt64(overdueCount)
-        probe()
+        queueProbe()
         connection?.tick()
     }
 
     /// Probes whether datagrams of the largest size get through. The probe is sent with the next `flush`.
-    private func probe() {
+    private func queueProbe() {
         guard datagramAddress != nil, let number = reachability?.nextProbe() else { return }
         let hello = codec.hello
         let header = FrameHeader.byteCount(of: codec.version(for: peer)) + Section.headerByteCount

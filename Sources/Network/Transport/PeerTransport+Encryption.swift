@@ -38,8 +38,8 @@ extension PeerTransport {
             switch error {
             // An unknown key is normal after a restart, so it is counted but not logged.
             case .unknownKey: counts.value.dropped[.unknownKey, default: 0] += 1
-            case .forged: counts.drop(.forged, "dropped a datagram that does not come from \(names[Int(sender)]), though it says so")
-            case .replayed: counts.drop(.replayed, "dropped a datagram of \(names[Int(sender)]) that was already received")
+            case .forged: counts.drop(.forged, "dropped a datagram that does not come from \(nodeNames[Int(sender)]), though it says so")
+            case .replayed: counts.drop(.replayed, "dropped a datagram of \(nodeNames[Int(sender)]) that was already received")
             }
             return nil
         }

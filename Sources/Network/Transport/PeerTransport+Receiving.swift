@@ -81,12 +81,12 @@ extension PeerTransport: StreamDelegate {
     func stream(_ stream: StreamHandler, received frame: inout Frame) throws(WireError) {
         counts.value.framesReceived += 1
         // Check the sender's cluster first, so that a node of another cluster is not told that it has been removed from this one.
-        if removed[frame.sender] == nil || !wereNodesRemovedByRecovery { try codec.checkSender(of: frame) }
+        if removalEpochs[frame.sender] == nil || !wereNodesRemovedByRecovery { try codec.checkSender(of: frame) }
         guard let link = link(from: frame.sender) else {
-            if let epoch = removed[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
+            if let epoch = removalEpochs[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
             throw .unknownSender(frame.sender)
         }
-        if let certified = stream.certifiedNames, !certified.contains(names[Int(link.peer.rawValue)]) { throw .uncertified(link.peer) }
+        if let certified = stream.certifiedNames, !certified.contains(nodeNames[Int(link.peer.rawValue)]) { throw .uncertified(link.peer) }
         stream.sender = link.peer
         link.recordActivity(on: .streamIn)
         var isGreeting = false

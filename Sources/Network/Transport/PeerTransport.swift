@@ -66,14 +66,14 @@ package final class PeerTransport: NetworkPort {
     private let usesDatagrams: Bool
     let encryption: Encryption?
     /// The nodes' names in the cluster file, indexed by node id.
-    private(set) var names: [String] = []
+    private(set) var nodeNames: [String] = []
 
     /// The link to each peer, indexed by node id. Nil at index 0 and for this node.
     private(set) var links: [PeerLink?] = []
     var inboundStreams: [ObjectIdentifier: StreamHandler] = [:]
 
     /// The nodes that were removed from the shard map, each with the map epoch to report to it.
-    private(set) var removed: [NodeID: UInt64] = [:]
+    private(set) var removalEpochs: [NodeID: UInt64] = [:]
     private(set) var wereNodesRemovedByRecovery: Bool = false
 
     private var listeners: [any Channel] = []
@@ -108,7 +108,7 @@ package final class PeerTransport: NetworkPort {
     package func usePeers(of description: ClusterDescription) {
         codec.addNodes(of: description)
         links += repeatElement(nil, count: max(0, description.nodeArrayLength - links.count))
-        names = links.indices.map { description.node(NodeID(rawValue: UInt16($0)))?.name ?? "" }
+        nodeNames = links.indices.map { description.node(NodeID(rawValue: UInt16($0)))?.name ?? "" }
         for place in links.indices {
             let id = NodeID(rawValue: UInt16(place))
             let peer = id == codec.node ? nil : description.node(id)
@@ -135,7 +135,7 @@ package final class PeerTransport: NetworkPort {
         wereNodesRemovedByRecovery = haveFormerIdentity
         codec.mapEpoch = epoch
         for (id, name) in nodes { codec.add(id, named: name) }
-        removed = nodes.mapValues { _ in epoch }
+        removalEpochs = nodes.mapValues { _ in epoch }
     }
 
     package var counters: TransportCounters { counts.value }

@@ -37,7 +37,7 @@ struct StreamQueue {
     }
 
     private mutating func appendSection(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
-        if isSent { clear() }
+        if isSent { resetBuffer() }
         // Start a new frame if the wire version has changed, since a frame of the old version can't hold the newer fields.
         if openFrame?.version != codec.version(for: peer) { close() }
         let frame = openFrame ?? codec.openFrame(to: peer, in: &buffer)
@@ -67,7 +67,7 @@ struct StreamQueue {
             openFrame = nil
             frameCount = 0
             messageCount = 0
-            clear()
+            resetBuffer()
         }
         return messageCount
     }
@@ -79,7 +79,7 @@ struct StreamQueue {
         openFrame = nil
     }
 
-    private mutating func clear() {
+    private mutating func resetBuffer() {
         // Reuse a buffer of ordinary size, and free one that a burst has grown.
         if buffer.capacity <= 2 * limits.frameByteCountTarget { buffer.clear() } else { buffer = ByteBuffer() }
         isSent = false

@@ -12,7 +12,7 @@ package import NIOCore
 package final class FrameCodec {
     package let node: NodeID
     /// A checksum of the cluster's name and shards.
-    private let shards: UInt64
+    private let shardsChecksum: UInt64
     /// A hash of each node's name, indexed by node id. 0 for an unused id.
     private var names: [UInt32] = []
     private let supportedLevel: FeatureLevel
@@ -42,7 +42,7 @@ package final class FrameCodec {
         self.node = node
         self.supportedLevel = supportedLevel
         let lines = [cluster.name] + cluster.history.originalRanges.map { "\($0.name): \($0.text)" }
-        shards = Checksum.of(Array(lines.joined(separator: "\n").utf8))
+        shardsChecksum = Checksum.of(Array(lines.joined(separator: "\n").utf8))
         addNodes(of: cluster)
     }
 
@@ -62,7 +62,7 @@ package final class FrameCodec {
     /// This node's hello, which each probe carries.
     package var hello: Hello {
         Hello(
-            newestVersion: WireVersion.newest, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shards,
+            newestVersion: WireVersion.newest, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shardsChecksum,
             name: names[Int(node.rawValue)], mapEpoch: mapEpoch, mapIdentity: mapIdentity, mapGenesis: mapGenesis)
     }
 
@@ -81,7 +81,7 @@ package final class FrameCodec {
     }
 
     private func check(_ hello: Hello, from peer: NodeID) throws(WireError) {
-        guard hello.shards == shards, mayBeOwnCluster(hello.cluster), !hasForeignMap(hello) else { throw .foreignCluster }
+        guard hello.shards == shardsChecksum, mayBeOwnCluster(hello.cluster), !hasForeignMap(hello) else { throw .foreignCluster }
         guard hello.name == names[Int(peer.rawValue)] else { throw .misnamedSender(peer) }
         guard hello.supportedLevel >= .floor else { throw .oldRelease(peer, hello.supportedLevel) }
     }
@@ -134,7 +134,7 @@ package final class FrameCodec {
         buffer.writeMultipleIntegers(
             FrameHeader.magic, frame.version, 0 as UInt8, node.rawValue, receiver.rawValue, endianness: .little)
         if frame.version == WireVersion.first {
-            buffer.writeMultipleIntegers(names[Int(node.rawValue)], 0 as UInt32, shards, 0 as UInt64, endianness: .little)
+            buffer.writeMultipleIntegers(names[Int(node.rawValue)], 0 as UInt32, shardsChecksum, 0 as UInt64, endianness: .little)
         } else {
             buffer.writeMultipleIntegers(0 as UInt32, clusterIdentity, 0 as UInt64, endianness: .little)
         }
@@ -157,7 +157,7 @@ package final class FrameCodec {
     package func header(of buffer: ByteBuffer, frameByteCountMax: Int) throws(WireError) -> FrameHeader {
         let header = try FrameHeader(peeking: buffer)
         let isFirst = header.version == WireVersion.first
-        guard isFirst ? header.cluster == shards : mayBeOwnCluster(header.cluster) else { throw .foreignCluster }
+        guard isFirst ? header.cluster == shardsChecksum : mayBeOwnCluster(header.cluster) else { throw .foreignCluster }
         let place = Int(header.sender.rawValue)
         guard place > 0, place < names.count, header.sender != node else { throw .unknownSender(header.sender) }
         guard !isFirst || header.senderName == names[place] else { throw .misnamedSender(header.sender) }
@@ -183,7 +183,7 @@ package final class FrameCodec {
         var buffer = buffer
         guard let header = try? FrameHeader(peeking: buffer), header.receiver == node,
             Int(header.sender.rawValue) >= names.count, let frame = try? readFrame(from: &buffer, header: header),
-            let hello = try? frame.peekHello(), hello.shards == shards
+            let hello = try? frame.peekHello(), hello.shards == shardsChecksum
         else { return nil }
         return hello
     }

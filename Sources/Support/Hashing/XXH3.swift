@@ -36,7 +36,7 @@ package enum XXH3 {
     }
 
     private static func hashUpTo3Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
-        var state = secret.word(at: 56) ^ secret.word(at: 64)
+        var state = secret.uint64(at: 56) ^ secret.uint64(at: 64)
         if let first = input.first, let last = input.last {
             let bytes = [input[input.count / 2], first, UInt8(input.count), last]
             state = bytes.reduce(0) { $0 << 8 | UInt64($1) }
@@ -50,7 +50,7 @@ package enum XXH3 {
     private static func hashUpTo8Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         let factor: UInt64 = 0x9FB2_1C65_1E98_DF25
         var state = input.halfWord(at: 0) << 32 | input.halfWord(at: input.count - 4)
-        state ^= secret.word(at: 8) ^ secret.word(at: 16)
+        state ^= secret.uint64(at: 8) ^ secret.uint64(at: 16)
         state ^= state.rotatedLeft(by: 49) ^ state.rotatedLeft(by: 24)
         state &*= factor
         state ^= (state >> 35) &+ UInt64(input.count)
@@ -58,15 +58,15 @@ package enum XXH3 {
     }
 
     private static func hashUpTo16Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
-        let low = input.word(at: 0) ^ secret.word(at: 24) ^ secret.word(at: 32)
-        let high = input.word(at: input.count - 8) ^ secret.word(at: 40) ^ secret.word(at: 48)
+        let low = input.uint64(at: 0) ^ secret.uint64(at: 24) ^ secret.uint64(at: 32)
+        let high = input.uint64(at: input.count - 8) ^ secret.uint64(at: 40) ^ secret.uint64(at: 48)
         return avalanche(UInt64(input.count) &+ low.byteSwapped &+ high &+ fold(low, high))
     }
 
     private static func hashUpTo240Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         func mix(_ offset: Int, _ secretOffset: Int) -> UInt64 {
-            let low = input.word(at: offset) ^ secret.word(at: secretOffset)
-            return fold(low, input.word(at: offset + 8) ^ secret.word(at: secretOffset + 8))
+            let low = input.uint64(at: offset) ^ secret.uint64(at: secretOffset)
+            return fold(low, input.uint64(at: offset + 8) ^ secret.uint64(at: secretOffset + 8))
         }
         var state = UInt64(input.count) &* primes64[0]
         if input.count <= 128 {
@@ -88,8 +88,8 @@ package enum XXH3 {
         var lanes = [primes32[2], primes64[0], primes64[1], primes64[2], primes64[3], primes32[1], primes64[4], primes32[0]]
         func accumulate(_ offset: Int, _ secretOffset: Int) {
             for lane in 0..<8 {
-                let word = input.word(at: offset + 8 * lane)
-                let keyed = word ^ secret.word(at: secretOffset + 8 * lane)
+                let word = input.uint64(at: offset + 8 * lane)
+                let keyed = word ^ secret.uint64(at: secretOffset + 8 * lane)
                 lanes[lane ^ 1] &+= word
                 lanes[lane] &+= (keyed & 0xFFFF_FFFF) &* (keyed >> 32)
             }
@@ -97,10 +97,10 @@ package enum XXH3 {
         for stripe in 0..<(input.count - 1) / 64 {
             accumulate(64 * stripe, 8 * (stripe % 16))
             guard stripe % 16 == 15 else { continue }
-            for lane in 0..<8 { lanes[lane] = (lanes[lane].xorShifted(by: 47) ^ secret.word(at: 128 + 8 * lane)) &* primes32[0] }
+            for lane in 0..<8 { lanes[lane] = (lanes[lane].xorShifted(by: 47) ^ secret.uint64(at: 128 + 8 * lane)) &* primes32[0] }
         }
         accumulate(input.count - 64, 121)
-        for lane in 0..<8 { lanes[lane] ^= secret.word(at: 11 + 8 * lane) }
+        for lane in 0..<8 { lanes[lane] ^= secret.uint64(at: 11 + 8 * lane) }
         var state = UInt64(input.count) &* primes64[0]
         for lane in stride(from: 0, to: 8, by: 2) { state &+= fold(lanes[lane], lanes[lane + 1]) }
         return avalanche(state)
@@ -115,7 +115,7 @@ package enum XXH3 {
 }
 
 extension UnsafeRawBufferPointer {
-    fileprivate func word(at offset: Int) -> UInt64 { loadUnaligned(fromByteOffset: offset, as: UInt64.self).littleEndian }
+    fileprivate func uint64(at offset: Int) -> UInt64 { loadUnaligned(fromByteOffset: offset, as: UInt64.self).littleEndian }
     fileprivate func halfWord(at offset: Int) -> UInt64 { UInt64(loadUnaligned(fromByteOffset: offset, as: UInt32.self).littleEndian) }
 }
 

@@ -14,7 +14,7 @@ struct ReadBits: ReadOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
-        coder.each(&fields, BitField()) { $1.operands(&$0) }
+        coder.list(&fields, BitField()) { $1.operands(&$0) }
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {

@@ -64,7 +64,7 @@ struct ChangeBits: WriteOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .readWrite)
-        coder.each(&operations, BitFieldOperation()) { $1.operands(&$0) }
+        coder.list(&operations, BitFieldOperation()) { $1.operands(&$0) }
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
@@ -130,7 +130,7 @@ struct CombineBits: WriteOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&destination, .write)
-        coder.choice(&operation)
+        coder.rawRepresentable(&operation)
         coder.keys(&sources, .read)
     }
 

@@ -21,8 +21,8 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
 
     package var requests: [[Bytes]] { words.split(separator: nil).map { request in request.compactMap { $0 } } }
 
-    /// The commands, one per line; nil if there are none. Text over `bytesMax` is truncated to one line that begins with `truncationMarker`, so that
-    /// no part of it can be run.
+    /// The commands, one per line; nil if there are none. Text over `bytesMax` is truncated to one line that begins with
+    /// `truncationMarker`, so that no part of it can be run.
     package var lines: String? {
         var text: Bytes = []
         for request in requests {

@@ -9,7 +9,7 @@ package enum KeyPattern {
     /// Appended to a pattern's prefix to form its upper end key. It must not change: it decides whether old log entries are refused.
     private static let upperSuffix: Bytes = [0xFF, 0xFF]
 
-    static func ends(of pattern: Bytes) -> [Key] {
+    static func endKeys(of pattern: Bytes) -> [Key] {
         pattern.firstIndex(of: UInt8(ascii: "*")).map { [Key(pattern[..<$0]), pattern[..<$0] + upperSuffix] } ?? []
     }
 

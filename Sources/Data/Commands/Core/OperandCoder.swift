@@ -73,7 +73,7 @@ package struct OperandCoder {
             for var one in all { key(&one, access) }
             return byteCount += isCollection ? 0 : 1
         }
-        guard task == .assignDecoded else { return each(&all, []) { $0.key(&$1, access) } }
+        guard task == .assignDecoded else { return list(&all, []) { $0.key(&$1, access) } }
         all = firstKey.take().map { [$0] } ?? []
         all += lists?.keys.rest(&itemCounts.keys) ?? []
     }
@@ -95,7 +95,7 @@ package struct OperandCoder {
         case .collect: if lists?.strings.isEmpty == true { lists?.strings = all } else { lists?.strings += all }
         case .assignDecoded: all = lists?.strings.rest(&itemCounts.strings) ?? []
         case .summarize: byteCount += all.reduce(isCollection ? 0 : 3) { $0 + $1.count + 3 }
-        case .write, .read: each(&all, []) { $0.string(&$1) }
+        case .write, .read: list(&all, []) { $0.string(&$1) }
         case .count: itemCounts.strings += all.count
         case .writeStrings: for bytes in all { writer?.write(counted: bytes) }
         case .writeKeys, .writeNumbers, .findKeyUses, .anchor: break
@@ -160,7 +160,7 @@ package struct OperandCoder {
         flag = value == 1
     }
 
-    mutating func choice<Choice: RawRepresentable>(_ choice: inout Choice) where Choice.RawValue: FixedWidthInteger {
+    mutating func rawRepresentable<Choice: RawRepresentable>(_ choice: inout Choice) where Choice.RawValue: FixedWidthInteger {
         var value = choice.rawValue
         number(&value)
         if isDecoding { choice = unwrapOrFail(Choice(rawValue: value)) ?? choice }
@@ -189,7 +189,7 @@ package struct OperandCoder {
     // MARK: Lists and checks
 
     /// Visits a list whose items consist of operands. Decoding starts each item from `blank`. In the collection layout it must come last.
-    mutating func each<Item>(_ items: inout [Item], _ blank: Item, _ operands: (inout OperandCoder, inout Item) -> Void) {
+    mutating func list<Item>(_ items: inout [Item], _ blank: Item, _ operands: (inout OperandCoder, inout Item) -> Void) {
         guard isDecoding else {
             if task == .write { writer?.writeVarint(UInt64(items.count)) }
             if task == .summarize, !isCollection { byteCount += 3 }
@@ -299,7 +299,7 @@ extension DataOperation {
         copy.operands(&coder)
         let keys: CommandKeys? = coder.firstKey.take().map { first in
             guard coder.lists != nil || hasKeyPatterns else { return .one(first) }
-            return .several([first] + (coder.lists?.keys ?? []) + keyPatterns.flatMap(KeyPattern.ends))
+            return .several([first] + (coder.lists?.keys ?? []) + keyPatterns.flatMap(KeyPattern.endKeys))
         }
         return OperandSummary(keys: keys ?? .none, byteCount: coder.byteCount + (code.isCollection ? 16 : 4), hasTTL: coder.hasTTL)
     }

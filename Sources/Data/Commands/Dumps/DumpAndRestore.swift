@@ -124,7 +124,7 @@ package struct Restore: WriteOperation {
         coder.key(&key, .write)
         coder.timeToLive(&timeToLive)
         coder.flag(&replaces)
-        coder.choice(&collection.kind)
+        coder.rawRepresentable(&collection.kind)
         coder.strings(&collection.strings)
         coder.numbers(&collection.numbers)
     }

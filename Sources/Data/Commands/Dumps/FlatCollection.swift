@@ -144,8 +144,8 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
 
     mutating func delivery() throws -> WholeStream.Delivery { try WholeStream.Delivery(id: id(), time: count(), count: count()) }
 
-    private mutating func number() throws -> Int64 { try Self.next(&numbers) }
-    private mutating func string() throws -> Bytes { try Self.next(&strings) }
+    private mutating func number() throws -> Int64 { try Self.takeFirst(&numbers) }
+    private mutating func string() throws -> Bytes { try Self.takeFirst(&strings) }
     mutating func count() throws -> UInt64 { UInt64(clamping: try number()) }
     mutating func id() throws -> StreamID { try StreamID(UInt64(bitPattern: number()), UInt64(bitPattern: number())) }
 
@@ -156,7 +156,7 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
         return items
     }
 
-    private static func next<Items: Swift.Collection>(_ items: inout Items) throws -> Items.Element where Items.SubSequence == Items {
+    private static func takeFirst<Items: Swift.Collection>(_ items: inout Items) throws -> Items.Element where Items.SubSequence == Items {
         guard let item = items.popFirst() else { throw CodingError.malformed("a stream") }
         return item
     }

@@ -73,15 +73,17 @@ struct MemberOrder {
 
     private func prefix(at index: Int) -> Int {
         let offset = index * Self.entryBytes
-        return Self.number(text[offset], text[offset + 1]) << 5 | Self.value(text[offset + 2])
+        return Self.twoDigitNumber(text[offset], text[offset + 1]) << 5 | Self.digitValue(text[offset + 2])
     }
 
-    private func position(at index: Int) -> Int { Self.number(text[index * Self.entryBytes + 3], text[index * Self.entryBytes + 4]) }
+    private func position(at index: Int) -> Int {
+        Self.twoDigitNumber(text[index * Self.entryBytes + 3], text[index * Self.entryBytes + 4])
+    }
 
     private static func prefix(of subkey: Bytes) -> Int { Int(MemberSubkey.hash(at: subkey) >> prefixShift) }
     private static func digit(_ value: Int) -> UInt8 { UInt8(ascii: "0") &+ UInt8(value & 31) }
-    private static func value(_ digit: UInt8) -> Int { Int((digit &- UInt8(ascii: "0")) & 31) }
-    private static func number(_ high: UInt8, _ low: UInt8) -> Int { value(high) << 5 | value(low) }
+    private static func digitValue(_ digit: UInt8) -> Int { Int((digit &- UInt8(ascii: "0")) & 31) }
+    private static func twoDigitNumber(_ high: UInt8, _ low: UInt8) -> Int { digitValue(high) << 5 | digitValue(low) }
 }
 
 extension OpenCollection {

@@ -27,7 +27,7 @@ struct Count: ReadOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
-        coder.choice(&kind)
+        coder.rawRepresentable(&kind)
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
@@ -200,7 +200,7 @@ struct RandomMembers: ReadOperation {
 
 extension OperandCoder {
     fileprivate mutating func kindWithMembers(_ kind: inout Collection.Kind) {
-        choice(&kind)
+        rawRepresentable(&kind)
         require(kind.hasMembers, "a kind with members")
     }
 }

@@ -28,9 +28,9 @@ struct MemberSampler {
         (self.collection, self.expiredSubkeys, random) = (collection, expiredSubkeys, SplitMix64(seed: seed))
     }
 
-    mutating func next(from rows: some ReadableRows) throws -> Element? {
+    mutating func drawOne(from rows: some ReadableRows) throws -> Element? {
         if readsAllMembers || cachedMembers != nil {
-            let all = try cachedMembers ?? all(from: rows)
+            let all = try cachedMembers ?? readAllMembers(from: rows)
             cachedMembers = all
             return all.isEmpty ? nil : all[random.number(below: all.count)]
         }
@@ -56,10 +56,10 @@ struct MemberSampler {
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget = context.budget
         // With this many draws, read all members once. Otherwise each draw would read dozens of them.
-        if context.rules >= .fifth, isLargeFraction(count) { cachedMembers = try all(from: rows, toDraw: count, budget) }
+        if context.rules >= .fifth, isLargeFraction(count) { cachedMembers = try readAllMembers(from: rows, toDraw: count, budget) }
         var drawn: [Element] = []
         var byteCount = 0
-        while drawn.count < count, let element = try next(from: rows) {
+        while drawn.count < count, let element = try drawOne(from: rows) {
             // Stop once the answer is too large. Older releases lack this check but get the same result: their remaining draws either read
             // nothing, or exhaust any `WorkLimit`.
             byteCount += BoundedAnswer.byteCount(of: Self.byteCount(of: element) - Self.overheadBytesPerValue)
@@ -75,14 +75,14 @@ struct MemberSampler {
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget = context.budget
         if readsAllMembers || isLargeFraction(count) {
-            var all = try all(from: rows, toDraw: count, budget)
+            var all = try readAllMembers(from: rows, toDraw: count, budget)
             if count >= all.count { return all }
             for index in 0..<count { all.swapAt(index, index + random.number(below: all.count - index)) }
             return Array(all.prefix(count))
         }
         var subkeys: Set<Bytes> = []
         var drawn: [Element] = []
-        while drawn.count < count, let element = try next(from: rows) {
+        while drawn.count < count, let element = try drawOne(from: rows) {
             guard subkeys.insert(element.subkey).inserted else { continue }
             try budget.spend(Self.byteCount(of: element))
             drawn.append(element)
@@ -100,7 +100,9 @@ struct MemberSampler {
     }
 
     /// Reads all unexpired members. It charges `budget` with the expected size of `count` draws, member by member.
-    private func all(from rows: some ReadableRows, toDraw count: Int = 0, _ budget: AnswerBudget = .unlimited) throws -> [Element] {
+    private func readAllMembers(from rows: some ReadableRows, toDraw count: Int = 0, _ budget: AnswerBudget = .unlimited) throws
+        -> [Element]
+    {
         var budget = budget
         var all: [Element] = []
         try rows.forEachElement(in: MemberSubkey.all, of: collection) {

@@ -4,7 +4,7 @@ package import DecreeRows
 /// The values that a pop removed, and the index of the key that they came from.
 struct Popped {
     /// The outcome if none of the keys exists.
-    static let nothing: Outcome = .items([])
+    static let emptyOutcome: Outcome = .items([])
 
     let keyIndex: Int
     let values: [Bytes?]
@@ -38,7 +38,7 @@ extension ReplyForm {
         from keys: [Key], else nothing: Reply = .nullArray, _ make: @escaping @Sendable (Bytes, [Bytes?]) -> Reply?
     ) -> ReplyForm {
         ReplyForm { outcome in
-            if outcome == Popped.nothing { return nothing }
+            if outcome == Popped.emptyOutcome { return nothing }
             return Popped(outcome, from: keys).flatMap { make(Database.name(of: keys[$0.keyIndex]), $0.values) }
         }
     }

@@ -128,7 +128,7 @@ struct GeoCell: Hashable {
     var number: UInt64 { Self.spreadBits(column) << 1 | Self.spreadBits(row) }
 
     /// The range of scores that lie in this cell. A score is the number of a cell in the finest grid.
-    var scores: Range<UInt64> {
+    var scoreRange: Range<UInt64> {
         let shift = UInt64(2 * (Self.bitsPerAxisMax - bitsPerAxis))
         return number << shift..<(number + 1) << shift
     }

@@ -59,7 +59,7 @@ struct GeoQuery: Equatable, Sendable {
         coder.number(&shape)
         coder.score(&across)
         coder.score(&up)
-        coder.choice(&order)
+        coder.rawRepresentable(&order)
         coder.number(&countMax)
         coder.flag(&stopsAtCountMax)
         coder.trailingString(&member)
@@ -88,7 +88,7 @@ struct GeoQuery: Equatable, Sendable {
         guard let origin else { return .failure(.noCenterMember) }
         var matches: [Match] = []
         var remaining = min(candidatesMax, .max - 1)
-        search: for scores in area.cells(around: origin).map(\.scores) {
+        search: for scores in area.cells(around: origin).map(\.scoreRange) {
             let lower = Score(Double(scores.lowerBound))
             let upper = Score(Double(scores.upperBound))
             let bounds = SortedSetRange.Bounds.scores(.init(kind: .inclusive, value: lower), .init(kind: .exclusive, value: upper))

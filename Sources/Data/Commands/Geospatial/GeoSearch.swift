@@ -69,7 +69,7 @@ struct GeoSearchStore: ComputedWrite {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&destination, .write)
         coder.flag(&storesDistance)
-        coder.choice(&unit)
+        coder.rawRepresentable(&unit)
         query.operands(&coder)
     }
 

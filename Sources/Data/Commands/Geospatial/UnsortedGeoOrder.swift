@@ -15,7 +15,7 @@ struct UnsortedGeoOrder {
         let estimate = GeoCell(of: center, bitsPerAxis: min(max(fitting - nearPole, 1), GeoCell.bitsPerAxisMax))
         let isEnough = estimate.bitsPerAxis == 1 || Self.neighboursCoverBox(of: estimate, reach: corners[0], corners[1])
         cells = (isEnough ? estimate : GeoCell(of: center, bitsPerAxis: estimate.bitsPerAxis - 1)).withNeighbours(wrappingAtPoles: true)
-            .map(\.scores)
+            .map(\.scoreRange)
     }
 
     /// Sorts the matches into Redis's order. Those with equal scores must already be sorted by member.

@@ -42,7 +42,7 @@ struct HashExpire: WriteOperation {
         coder.key(&key, .write)
         coder.timeToLive(&timeToLive)
         coder.require(timeToLive != .unlimited && timeToLive != .unchanged, "the TTL of fields")
-        coder.choice(&condition)
+        coder.rawRepresentable(&condition)
         coder.strings(&fields)
     }
 
@@ -195,8 +195,8 @@ struct HashSetWithTTL: WriteOperation {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.timeToLive(&timeToLive)
-        coder.choice(&condition)
-        if keyCondition != .always { coder.choice(&keyCondition) }
+        coder.rawRepresentable(&condition)
+        if keyCondition != .always { coder.rawRepresentable(&keyCondition) }
         coder.strings(&fieldsAndValues)
     }
 

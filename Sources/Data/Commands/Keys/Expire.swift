@@ -58,7 +58,7 @@ package struct Expire: WriteOperation {
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
-        coder.choice(&condition)
+        coder.rawRepresentable(&condition)
         coder.timeToLive(&timeToLive)
     }
 

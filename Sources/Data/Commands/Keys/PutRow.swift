@@ -94,7 +94,7 @@ package struct PutRow: WriteOperation {
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.number(&expiresAt)
-        coder.choice(&kind)
+        coder.rawRepresentable(&kind)
         coder.flag(&isNew)
         coder.number(&count)
         coder.number(&removedCount)

@@ -72,7 +72,7 @@ struct ListInsert: SteppedWrite {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
-        coder.choice(&side)
+        coder.rawRepresentable(&side)
         coder.string(&pivot)
         coder.string(&element)
     }
@@ -208,7 +208,7 @@ struct ListTrim: SteppedWrite {
         var isDone = true
         for (index, end) in [ListEnd.left, .right].enumerated() where isDone && progress.numbers[index] > 0 {
             let range = ListPositions(list.header).range(from: end)
-            let found = try progress.removals(in: range, of: list.header, rows, limit: Int(clamping: progress.numbers[index]))
+            let found = try progress.nextRemovals(in: range, of: list.header, rows, limit: Int(clamping: progress.numbers[index]))
             progress.numbers[index] -= UInt64(found.removals.count)
             removed = removed + found.removals
             isDone = found.isLast

@@ -27,7 +27,7 @@ struct ListPush: WriteOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
-        coder.choice(&end)
+        coder.rawRepresentable(&end)
         coder.flag(&onlyIfExists)
         coder.strings(&elements)
     }
@@ -112,7 +112,7 @@ struct ListPop: PopOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.keys(&keys, .readWrite)
-        coder.choice(&end)
+        coder.rawRepresentable(&end)
         coder.number(&count)
     }
 
@@ -136,7 +136,7 @@ struct ListPop: PopOperation {
             try list.writeHeader(in: &rows, slot: context.slot)
             return Popped(keyIndex: index, values: Array(answer.values)).outcome
         }
-        return Popped.nothing
+        return Popped.emptyOutcome
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
@@ -150,7 +150,8 @@ struct ListPop: PopOperation {
                 }
                 guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
             }
-            let (removals, isLast) = try progress.removals(in: range, of: list.header, rows, limit: progress.strings.count - progress.count)
+            let (removals, isLast) = try progress.nextRemovals(
+                in: range, of: list.header, rows, limit: progress.strings.count - progress.count)
             try list.removeListElements(removals, from: &rows)
             try list.writeHeader(in: &rows, slot: context.slot)
             progress.count += removals.count
@@ -208,8 +209,8 @@ struct ListMove: WriteOperation {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&source, .readWrite)
         coder.key(&destination, .write)
-        coder.choice(&from)
-        coder.choice(&to)
+        coder.rawRepresentable(&from)
+        coder.rawRepresentable(&to)
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {

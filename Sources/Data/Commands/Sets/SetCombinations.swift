@@ -31,7 +31,7 @@ struct SetCombine: ReadOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.keys(&keys, .read)
-        coder.choice(&operation)
+        coder.rawRepresentable(&operation)
         var onlyCounts: Int64? = countLimit == nil ? nil : 1
         coder.trailingNumber(&onlyCounts)
         coder.trailingNumber(&countLimit)
@@ -80,7 +80,7 @@ struct SetCombineInto: WriteOperation {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&destination, .write)
         coder.keys(&sources, .read)
-        coder.choice(&operation)
+        coder.rawRepresentable(&operation)
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {

@@ -142,7 +142,7 @@ enum RankIndex {
         open.entryLowerBound = entry.precedes(first) ? entry : first
         // The member's rank is needed only if the member adds a level to the index.
         let isRanked = level > (rows.isWorkCounted ? 0 : height)
-        let rank = isRanked ? try count(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
+        let rank = isRanked ? try countEntries(from: [], to: entry, below: height + 1, first, in: open.header, rows) : 0
         for boundaryLevel in stride(from: 1, through: max(level, height), by: 1) {
             if boundaryLevel > height {
                 // This level is new, so it has no counts yet.
@@ -155,7 +155,7 @@ enum RankIndex {
             let count = before.value.bigEndianNumber()
             if boundaryLevel <= level {
                 let start = Bytes(before.subkey.dropFirst(2))
-                let own = try self.count(from: start, to: entry, below: boundaryLevel, first, in: open.header, rows)
+                let own = try self.countEntries(from: start, to: entry, below: boundaryLevel, first, in: open.header, rows)
                 try open.put(Bytes(ordered: own), at: before.subkey, insteadOf: before.value, in: &rows)
                 try open.put(Bytes(ordered: count &- own &+ 1), at: boundarySubkey(boundaryLevel, entry), insteadOf: nil, in: &rows)
             } else {
@@ -248,7 +248,7 @@ enum RankIndex {
 
     /// The number of members before this entry, which need not exist.
     static func rank(of entry: Bytes, in collection: Collection, _ rows: some ReadableRows) throws -> UInt64 {
-        try count(from: [], to: entry, below: height(collection) + 1, firstEntry(of: collection, rows), in: collection, rows)
+        try countEntries(from: [], to: entry, below: height(collection) + 1, firstEntry(of: collection, rows), in: collection, rows)
     }
 
     /// Calls `body` for each boundary element of `level`, until it returns false. An element's value counts the members up to the next
@@ -264,7 +264,7 @@ enum RankIndex {
     }
 
     /// Counts the entries from `start` up to `end`. `start` must be a boundary of every level below `level`, or empty for the beginning.
-    private static func count(
+    private static func countEntries(
         from start: Bytes, to end: Bytes, below level: Int, _ first: Bytes, in collection: Collection, _ rows: some ReadableRows
     ) throws -> UInt64 {
         var start = start

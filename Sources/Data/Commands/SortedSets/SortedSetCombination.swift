@@ -31,11 +31,11 @@ struct SortedSetCombination: Equatable, Sendable {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.keys(&keys, .read)
-        coder.choice(&operation)
-        coder.choice(&aggregate)
+        coder.rawRepresentable(&operation)
+        coder.rawRepresentable(&aggregate)
         coder.flag(&countsOnly)
         coder.number(&countLimit)
-        coder.each(&weights, Score(1)) { $0.score(&$1) }
+        coder.list(&weights, Score(1)) { $0.score(&$1) }
         coder.require(weights.isEmpty || weights.count == keys.count, "the weights")
     }
 

@@ -75,8 +75,8 @@ package struct SortedSetAdd: WriteOperation {
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, options.contains(.increments) ? .readWrite : .write)
-        coder.choice(&options)
-        coder.each(&members, ScoredMember(member: [], score: Score(0))) {
+        coder.rawRepresentable(&options)
+        coder.list(&members, ScoredMember(member: [], score: Score(0))) {
             $0.score(&$1.score)
             $0.string(&$1.member)
         }
@@ -206,7 +206,7 @@ struct SortedSetPop: PopOperation {
             try set.writeHeader(in: &rows, slot: context.slot)
             return Popped(keyIndex: index, values: taken.values).outcome
         }
-        return Popped.nothing
+        return Popped.emptyOutcome
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
@@ -221,12 +221,12 @@ struct SortedSetPop: PopOperation {
                 guard isRead else { return nil }
                 guard progress.beginRemoving(in: context) else { return .failed(.answersTooLarge) }
             }
-            let limit = min(progress.strings.count / 2 - progress.count, progress.affordableCount(ScoredRangeRemoval.work))
+            let limit = min(progress.strings.count / 2 - progress.count, progress.affordableCount(ScoredRangeRemoval.workPerMember))
             try set.remove(
                 ScoredRangeRemoval(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
             try set.writeHeader(in: &rows, slot: context.slot)
             progress.count = progress.count + limit
-            progress.workLeft = progress.workLeft - limit * ScoredRangeRemoval.work
+            progress.workLeft = progress.workLeft - limit * ScoredRangeRemoval.workPerMember
             return progress.count < progress.strings.count / 2 ? nil : Popped(keyIndex: index, values: progress.strings).outcome
         }
         return try apply(to: &rows, in: context)
@@ -280,7 +280,7 @@ struct SortedSetRemoveRange: SteppedWrite {
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         guard var set = try OpenCollection(existing: key, .sortedSet, in: rows) else { return .integer(Int64(progress.count)) }
         var rest = range
-        var limit = progress.affordableCount(ScoredRangeRemoval.work)
+        var limit = progress.affordableCount(ScoredRangeRemoval.workPerMember)
         if let first = progress.numbers.first.map({ Int64(clamping: $0) }) {
             rest = SortedSetRange(bounds: .ranks(first, -1))
             limit = min(limit, Int(clamping: progress.numbers[1]) - progress.count)
@@ -298,7 +298,7 @@ struct SortedSetRemoveRange: SteppedWrite {
         try set.remove(run, from: &rows)
         try set.writeHeader(in: &rows, slot: context.slot)
         progress.count = progress.count + run.members.count
-        progress.workLeft = progress.workLeft - run.members.count * ScoredRangeRemoval.work
+        progress.workLeft = progress.workLeft - run.members.count * ScoredRangeRemoval.workPerMember
         return progress.count < total && !run.members.isEmpty ? nil : .integer(Int64(progress.count))
     }
 

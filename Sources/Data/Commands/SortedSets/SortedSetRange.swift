@@ -58,10 +58,10 @@ struct SortedSetRange: Equatable, Sendable {
             kinds = (lower.kind, upper.kind)
             names = (lower.value, upper.value)
         }
-        coder.choice(&order)
+        coder.rawRepresentable(&order)
         coder.flag(&isReversed)
-        coder.choice(&kinds.0)
-        coder.choice(&kinds.1)
+        coder.rawRepresentable(&kinds.0)
+        coder.rawRepresentable(&kinds.1)
         coder.number(&numbers.0)
         coder.number(&numbers.1)
         coder.number(&offset)

@@ -11,7 +11,7 @@ struct ScoredRangeRemoval {
     private(set) var entries: [ElementRemoval] = []
     private(set) var members: [ElementRemoval] = []
 
-    static let work: Int = 2 + 2 * Work.write
+    static let workPerMember: Int = 2 + 2 * Work.write
 
     /// Collects the range's first `limit` members. `limit` must be at least 1.
     init(_ range: SortedSetRange, of set: Collection, in rows: some ReadableRows, limit: Int = .max) throws {

@@ -119,9 +119,9 @@ struct Sort: ReadOperation {
     func entry(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> SortEntry? {
         if isUnsorted || isAlphabetic && weightPattern.isEmpty { return SortEntry(element: element) }
         let weight = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
-        guard !isAlphabetic, let weight else { return SortEntry(element: element, text: weight ?? []) }
+        guard !isAlphabetic, let weight else { return SortEntry(element: element, textWeight: weight ?? []) }
         if weight.isEmpty, context.isAtLeastLevel4 { return SortEntry(element: element) }
-        return Double(String(decoding: weight, as: UTF8.self)).flatMap { $0.isNaN ? nil : SortEntry(element: element, number: $0) }
+        return Double(String(decoding: weight, as: UTF8.self)).flatMap { $0.isNaN ? nil : SortEntry(element: element, numberWeight: $0) }
     }
 
     /// Returns the indexes that `LIMIT` selects.

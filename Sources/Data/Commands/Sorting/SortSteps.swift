@@ -33,7 +33,7 @@ struct SortSteps {
         var byteCount = 0
         for element in page {
             let result: ElementResult =
-                try isFirstPhase ? addSortEntry(element, to: &list, progress, &rows) : push(element, to: &list, &progress, &rows)
+                try isFirstPhase ? addSortEntry(element, to: &list, progress, &rows) : pushResults(element, to: &list, &progress, &rows)
             switch result {
             case .wrote(let written):
                 byteCount = byteCount + written
@@ -88,15 +88,16 @@ struct SortSteps {
         // A sorted set is read in the order of its members' hashes. So even without sorting, it must be put back in score order.
         let entry: SortEntry? =
             sort.isUnsorted && source.kind == .sortedSet
-            ? SortEntry(element: element, number: Score(bytes: found.value).number) : try sort.entry(of: element, in: rows, context)
+            ? SortEntry(element: element, numberWeight: Score(bytes: found.value).number) : try sort.entry(of: element, in: rows, context)
         guard let entry else { return .failed(.scoresNotNumbers) }
-        guard !isSorted || entry.text.count + element.count <= Self.entryBytesMax else { return .entryTooLong }
+        guard !isSorted || entry.textWeight.count + element.count <= Self.entryBytesMax else { return .entryTooLong }
         let subkey = [Self.sortEntryTag] + (isSorted ? entry.sortKey : []) + Bytes(ordered: UInt64(progress.count))
         try list.put(element, at: subkey, insteadOf: nil, in: &rows)
         return .wrote(byteCount: subkey.count + element.count)
     }
 
-    private func push(_ sorted: Element, to list: inout OpenCollection, _ progress: inout WriteProgress, _ rows: inout some Rows) throws
+    private func pushResults(_ sorted: Element, to list: inout OpenCollection, _ progress: inout WriteProgress, _ rows: inout some Rows)
+        throws
         -> ElementResult
     {
         try list.remove(sorted, from: &rows)

@@ -26,7 +26,7 @@ package struct TimeShift {
     }
 
     /// Returns the shifted time, at least 1. A time of 0 means "never", and stays 0.
-    private func shiftedBack(_ time: UInt64) -> UInt64 { time == 0 ? 0 : max(time.reduced(by: milliseconds), 1) }
+    private func shiftedBack(_ time: UInt64) -> UInt64 { time == 0 ? 0 : max(time.saturatingMinus(milliseconds), 1) }
 
     /// Shifts one key's times. Returns false if the key needs another step. The key's own expiry is shifted in the last step.
     private func shift(_ key: Key, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {

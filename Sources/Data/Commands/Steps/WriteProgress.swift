@@ -51,7 +51,7 @@ package struct WriteProgress: Hashable, Sendable {
     }
 
     /// Returns the first elements of the range, for the caller to remove. It keeps no cursor: the next step starts at the front again.
-    mutating func removals(
+    mutating func nextRemovals(
         in range: ElementRange, of collection: Collection, _ rows: some ReadableRows, limit: Int, atLeast least: Int = 1
     ) throws -> (removals: [ElementRemoval], isLast: Bool) {
         var removals: [ElementRemoval] = []

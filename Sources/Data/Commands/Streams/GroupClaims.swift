@@ -73,7 +73,7 @@ struct GroupClaim: WriteOperation {
         coder.flag(&isForced)
         coder.flag(&hasCount)
         coder.number(&count)
-        coder.choice(&timeForm)
+        coder.rawRepresentable(&timeForm)
         coder.number(&time)
         coder.streamIDs(&ids)
         deliveryCount = hasCount ? count : nil
@@ -107,12 +107,12 @@ struct GroupClaim: WriteOperation {
         let old = try rows.delivery(id, of: group, in: open.stream.header)
         guard let entry = try rows.entry(id, of: open.stream.header) else {
             guard try open.removePending(id, from: &rows) else { return .skipped }
-            open.state.pendingCount = open.state.pendingCount.reduced(by: 1)
+            open.state.pendingCount = open.state.pendingCount.saturatingMinus(1)
             try open.save(in: &rows)
             return .removed
         }
         if let old {
-            guard now.reduced(by: old.time) >= idleMillisecondsMin else { return .skipped }
+            guard now.saturatingMinus(old.time) >= idleMillisecondsMin else { return .skipped }
             try open.removePending(id, from: &rows)
         } else {
             guard isForced else { return .skipped }
@@ -134,7 +134,7 @@ struct GroupClaim: WriteOperation {
         switch timeForm {
         case .now: now
         case .instant: UInt64(clamping: time)
-        case .idleTime: now.reduced(by: UInt64(clamping: time))
+        case .idleTime: now.saturatingMinus(UInt64(clamping: time))
         }
     }
 

@@ -24,7 +24,7 @@ package struct GroupRead: WriteOperation {
         let command = ParsedCommand.write(
             read, form.withNoGroupError(group: read.group, orKeys: read.keys, suffix: " in XREADGROUP with GROUP option"))
         // A read of pending entries never blocks.
-        return read.readsPending ? command : options.blocking(command, for: .groupEntries(read.group))
+        return read.readsPending ? command : options.blockingIfRequested(command, for: .groupEntries(read.group))
     }
 
     package var readsPending: Bool { ids.contains { $0 != .last } }
@@ -89,7 +89,7 @@ package struct GroupRead: WriteOperation {
         guard var open = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }
         let after = readsPending ? StreamID(progress.numbers[1], progress.numbers[2]) : open.state.last
         let wanted = (count ?? .max) - Int64(progress.outcomes.count - start)
-        let page = try page(after: after, atMost: wanted, of: open.stream.header, &progress, rows, in: context)
+        let page = try nextPage(after: after, atMost: wanted, of: open.stream.header, &progress, rows, in: context)
         // Even the first entry exceeds the limit, so apply the write without steps.
         if page.isAnswerFull, progress.count == 0 { return try apply(to: &rows, in: context) }
         if page.count > 0 || !page.isAnswerFull {
@@ -118,7 +118,7 @@ package struct GroupRead: WriteOperation {
         var isAnswerFull: Bool = false
     }
 
-    private func page(
+    private func nextPage(
         after id: StreamID, atMost wanted: Int64, of stream: Collection, _ progress: inout WriteProgress, _ rows: some ReadableRows,
         in context: OperationContext
     ) throws -> Page {
@@ -172,7 +172,7 @@ package struct GroupRead: WriteOperation {
         guard let last = entries.last?.streamID else { return [] }
         for entry in pending {
             // After `XGROUP SETID`, an entry that is still pending may be delivered again. Remove its earlier delivery.
-            if try open.removePending(entry.streamID, from: &rows) { open.state.pendingCount = open.state.pendingCount.reduced(by: 1) }
+            if try open.removePending(entry.streamID, from: &rows) { open.state.pendingCount = open.state.pendingCount.saturatingMinus(1) }
             try open.addPending(entry.streamID, StreamDelivery(time: now, count: 1, consumer: consumer), in: &rows)
         }
         open.state.pendingCount += UInt64(pending.count)
@@ -184,7 +184,7 @@ package struct GroupRead: WriteOperation {
         // If the group's read count is unknown, derive it from the first delivered entry. Using the last would make it depend on where a
         // step ends.
         if open.state.entriesRead == nil, !context.isBelowLevel3 {
-            open.state.entriesRead = try rows.entriesAdded(upTo: entries[0].streamID, in: stream)?.reduced(by: 1)
+            open.state.entriesRead = try rows.entriesAdded(upTo: entries[0].streamID, in: stream)?.saturatingMinus(1)
         }
         open.state.entriesRead = try open.state.entriesRead.map { $0 + UInt64(entries.count) } ?? rows.entriesAdded(upTo: last, in: stream)
         if last == stream.streamState.last { open.state.entriesRead = stream.streamState.entriesAdded }
@@ -261,7 +261,7 @@ struct GroupAcknowledge: WriteOperation {
         var count: UInt64 = 0
         for id in ids where try open.removePending(id, from: &rows) { count += 1 }
         guard count > 0 else { return .integer(0) }
-        open.state.pendingCount = open.state.pendingCount.reduced(by: count)
+        open.state.pendingCount = open.state.pendingCount.saturatingMinus(count)
         try open.save(in: &rows)
         try open.stream.writeHeader(in: &rows, slot: context.slot)
         return .count(count)
@@ -327,7 +327,7 @@ struct GroupPending: ReadOperation {
         var found: [Outcome] = []
         var budget = context.budget
         try rows.forEachPending(of: group, consumer, from: first, to: last, in: stream) { id, delivery in
-            let idle = context.now.reduced(by: delivery.time)
+            let idle = context.now.saturatingMinus(delivery.time)
             guard idle >= idleMillisecondsMin else { return true }
             let item: Outcome = .items([.value(id.text), .value(delivery.consumer), .count(idle), .count(delivery.count)])
             try budget.spend(item.byteCount)

@@ -41,7 +41,7 @@ struct OpenGroup {
     mutating func remove(from rows: inout some Rows, _ rules: EntryRules) throws {
         if let storedValue { try stream.remove(Element(subkey: StreamSubkey.group(name), value: storedValue), from: &rows) }
         for consumer in try rows.consumers(of: name, in: stream.header, rules) { _ = try removeConsumer(consumer.name, from: &rows) }
-        stream.header.streamState.groupCount = stream.header.streamState.groupCount.reduced(by: 1)
+        stream.header.streamState.groupCount = stream.header.streamState.groupCount.saturatingMinus(1)
     }
 
     /// Applies `change` to a consumer, which is first created if it does not exist.
@@ -66,7 +66,7 @@ struct OpenGroup {
             }
         }
         try stream.remove(storedValue, from: &rows)
-        state.pendingCount = state.pendingCount.reduced(by: count)
+        state.pendingCount = state.pendingCount.saturatingMinus(count)
         return count
     }
 
@@ -80,7 +80,7 @@ struct OpenGroup {
         progress.workLeft -= page.count * Self.workPerPendingEntry
         guard page.count > limit else { return true }
         for element in page.dropLast() { try removePending(element.streamID, from: &rows) }
-        state.pendingCount = state.pendingCount.reduced(by: UInt64(limit))
+        state.pendingCount = state.pendingCount.saturatingMinus(UInt64(limit))
         progress.count += limit
         try save(in: &rows)
         try stream.writeHeader(in: &rows, slot: slot)
@@ -97,7 +97,7 @@ struct OpenGroup {
     @discardableResult mutating func removePending(_ id: StreamID, from rows: inout some Rows) throws -> Bool {
         guard let consumer = try removeDelivery(id, from: &rows)?.consumer else { return false }
         try stream.remove(Element(subkey: StreamSubkey.pending(id, of: name, consumer), value: []), from: &rows)
-        try changeConsumer(consumer, in: &rows) { $0.pendingCount = $0.pendingCount.reduced(by: 1) }
+        try changeConsumer(consumer, in: &rows) { $0.pendingCount = $0.pendingCount.saturatingMinus(1) }
         return true
     }
 

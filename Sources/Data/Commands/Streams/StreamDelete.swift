@@ -52,7 +52,7 @@ struct StreamDelete: SteppedWrite {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.trailingString(&group)
-        coder.choice(&policy)
+        coder.rawRepresentable(&policy)
         coder.streamIDs(&ids)
     }
 
@@ -62,7 +62,7 @@ struct StreamDelete: SteppedWrite {
             return .integers(ids.map { _ in Effect.notFound.rawValue })
         }
         let references = try StreamReferences(policy, of: stream.header, in: rows)
-        let work = Work.lookUp + Work.write + references.work + (group == nil ? 0 : OpenGroup.workPerPendingEntry)
+        let work = Work.lookUp + Work.write + references.workPerEntry + (group == nil ? 0 : OpenGroup.workPerPendingEntry)
         for id in ids.dropFirst(progress.numbers.count).prefix(progress.affordableCount(work)) {
             progress.numbers.append(UInt64(bitPattern: try remove(id, from: &stream, references, in: &rows).rawValue))
             progress.workLeft -= work

@@ -48,7 +48,7 @@ struct StreamDescribe: ReadOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
-        coder.choice(&subject)
+        coder.rawRepresentable(&subject)
         coder.trailingNumber(&limit)
         coder.trailingString(&group)
         coder.require((limit != nil) == (subject == .wholeStream) && (group != nil) == (subject == .consumers), "what XINFO describes")
@@ -83,8 +83,10 @@ struct StreamDescribe: ReadOperation {
             guard let group, try rows.group(group, of: stream) != nil else { return .failed(.noGroup) }
             return .items(
                 try rows.consumers(of: group, in: stream, context.rules, budget: context.budget).map { name, state in
-                    let inactive: Outcome = state.lastActiveAt == 0 ? .integer(-1) : .count(context.now.reduced(by: state.lastActiveAt))
-                    return .items([.value(name), .count(state.pendingCount), .count(context.now.reduced(by: state.lastSeenAt)), inactive])
+                    let inactive: Outcome = state.lastActiveAt == 0 ? .integer(-1) : .count(context.now.saturatingMinus(state.lastActiveAt))
+                    return .items([
+                        .value(name), .count(state.pendingCount), .count(context.now.saturatingMinus(state.lastSeenAt)), inactive,
+                    ])
                 })
         }
     }

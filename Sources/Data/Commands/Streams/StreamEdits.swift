@@ -59,7 +59,7 @@ struct StreamAdd: SteppedWrite {
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.flag(&onlyIfExists)
-        coder.choice(&explicitIDPart)
+        coder.rawRepresentable(&explicitIDPart)
         coder.streamID(&id)
         trimming.operands(&coder)
         coder.strings(&fields)

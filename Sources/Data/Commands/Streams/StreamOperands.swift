@@ -37,7 +37,7 @@ extension OperandCoder {
         id = StreamID(milliseconds, sequence)
     }
 
-    mutating func streamIDs(_ ids: inout [StreamID]) { each(&ids, .zero) { $0.streamID(&$1) } }
+    mutating func streamIDs(_ ids: inout [StreamID]) { list(&ids, .zero) { $0.streamID(&$1) } }
 
     /// Visits an optional count. Nil is encoded as -1.
     mutating func optionalCount(_ count: inout Int64?) {

@@ -57,7 +57,7 @@ package struct StreamRead: ReadOperation {
     ) {
         let options = try StreamReadOptions($0, isForGroup: false)
         let read = StreamRead(keys: options.read.keys, count: options.read.count, ids: options.read.ids)
-        return options.blocking(.read(read, .entries(byStream: read.keys)), for: .entries(read.ids))
+        return options.blockingIfRequested(.read(read, .entries(byStream: read.keys)), for: .entries(read.ids))
     }
 
     package var code: OperationCode { .collection(94) }
@@ -142,10 +142,10 @@ struct StreamReadOptions {
             throw RequestError(limit: "ERR the list of streams repeats keys more than \(Self.repeatedKeysMax) times: name each stream once")
         }
         read.keys = keys
-        for index in firstID..<request.count { read.ids.append(try Self.id(request.arguments.text(index), isForGroup: isForGroup)) }
+        for index in firstID..<request.count { read.ids.append(try Self.parseID(request.arguments.text(index), isForGroup: isForGroup)) }
     }
 
-    private static func id(_ text: String, isForGroup: Bool) throws(RequestError) -> StreamID {
+    private static func parseID(_ text: String, isForGroup: Bool) throws(RequestError) -> StreamID {
         switch (text, isForGroup) {
         case (">", true), ("$", false): return .last
         case ("+", false): return .lastEntry
@@ -160,7 +160,7 @@ struct StreamReadOptions {
     }
 
     /// Makes the command wait if the request has `BLOCK`.
-    func blocking(_ command: ParsedCommand, for awaited: Blocking.Awaited) -> ParsedCommand {
+    func blockingIfRequested(_ command: ParsedCommand, for awaited: Blocking.Awaited) -> ParsedCommand {
         timeoutMilliseconds.map { .blocking(command, Blocking(keys: read.keys, awaited: awaited, timeoutMilliseconds: $0)) } ?? command
     }
 }

@@ -17,32 +17,32 @@ struct StreamReferences {
 
     private let policy: Policy
     /// The names of the groups that have pending entries.
-    private let groups: [Bytes]
+    private let groupsWithPending: [Bytes]
     /// No entry after this ID may be removed.
     let lastRemovableID: StreamID
     /// The largest number of pending entries in any group.
-    let pendingCount: UInt64
+    let largestPendingCount: UInt64
 
     init(_ policy: Policy, of stream: Collection, in rows: some ReadableRows) throws {
         let all = try policy == .keep ? [] : rows.groups(of: stream)
         self.policy = policy
-        groups = all.filter { $0.state.pendingCount > 0 }.map(\.name)
-        pendingCount = all.map(\.state.pendingCount).max() ?? 0
+        groupsWithPending = all.filter { $0.state.pendingCount > 0 }.map(\.name)
+        largestPendingCount = all.map(\.state.pendingCount).max() ?? 0
         lastRemovableID = policy == .onlyAcknowledged ? all.map(\.state.last).min() ?? .last : .last
     }
 
     /// The `Work` needed to check or remove all groups' references to one entry.
-    var work: Int { groups.count * (policy == .delete ? OpenGroup.workPerPendingEntry : Work.lookUp) }
+    var workPerEntry: Int { groupsWithPending.count * (policy == .delete ? OpenGroup.workPerPendingEntry : Work.lookUp) }
 
     func allowsRemoval(of id: StreamID, from stream: Collection, in rows: some ReadableRows) throws -> Bool {
         guard policy == .onlyAcknowledged else { return true }
-        return try id <= lastRemovableID && groups.allSatisfy { try rows.delivery(id, of: $0, in: stream) == nil }
+        return try id <= lastRemovableID && groupsWithPending.allSatisfy { try rows.delivery(id, of: $0, in: stream) == nil }
     }
 
     /// Removes the entry from every group's pending entries, if the policy is `delete`.
     func removeReferences(_ id: StreamID, of stream: inout OpenCollection, in rows: inout some Rows) throws {
         guard policy == .delete else { return }
-        for group in groups { _ = try stream.acknowledge(id, for: group, in: &rows) }
+        for group in groupsWithPending { _ = try stream.acknowledge(id, for: group, in: &rows) }
     }
 }
 
@@ -50,7 +50,7 @@ extension OpenCollection {
     /// Acknowledges an entry. Returns false if the group does not exist, or the entry is not pending in it.
     mutating func acknowledge(_ id: StreamID, for group: Bytes, in rows: inout some Rows) throws -> Bool {
         guard var open = try OpenGroup(group, of: self, in: rows), try open.removePending(id, from: &rows) else { return false }
-        open.state.pendingCount = open.state.pendingCount.reduced(by: 1)
+        open.state.pendingCount = open.state.pendingCount.saturatingMinus(1)
         try open.save(in: &rows)
         self = open.stream
         return true

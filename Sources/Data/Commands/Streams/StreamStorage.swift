@@ -151,7 +151,7 @@ extension StreamDelivery {
 
 extension UInt64 {
     /// Subtracts `amount`, and returns 0 instead of a negative result.
-    func reduced(by amount: UInt64) -> UInt64 { self - Swift.min(amount, self) }
+    func saturatingMinus(_ amount: UInt64) -> UInt64 { self - Swift.min(amount, self) }
 }
 
 extension ReadableRows {
@@ -212,7 +212,7 @@ extension ReadableRows {
         // `entriesRead` is misleading if an unread entry was deleted, since that entry would count as lag.
         let isCountExact = stream.count == 0 || state.maxDeletedID == .zero || state.maxDeletedID < group.last
         let lag = try ((isCountExact ? group.entriesRead : nil) ?? entriesAdded(upTo: group.last, in: stream)).map(
-            state.entriesAdded.reduced(by:))
+            state.entriesAdded.saturatingMinus)
         // Trimmed entries don't count as lag, so the lag is at most the stream's length.
         return rules >= .eighth ? lag.map { min($0, stream.count) } : lag
     }
@@ -228,6 +228,6 @@ extension ReadableRows {
         let state = stream.streamState
         guard id < state.last, let first = try firstEntry(of: stream)?.streamID else { return state.entriesAdded }
         guard state.maxDeletedID < first, id <= first else { return nil }
-        return state.entriesAdded.reduced(by: stream.count) + (id == first ? 1 : 0)
+        return state.entriesAdded.saturatingMinus(stream.count) + (id == first ? 1 : 0)
     }
 }

@@ -78,7 +78,7 @@ struct StreamTrimming: Equatable {
         rule = form == 0 ? .keepAll : form == 1 ? .length(threshold.milliseconds) : .before(threshold)
         coder.number(&limit)
         coder.flag(&trimsWholeBlocks)
-        if policy != .keep { coder.choice(&policy) }
+        if policy != .keep { coder.rawRepresentable(&policy) }
     }
 
     /// Runs one step of trimming. Returns false if more steps are needed. `progress.count` is the number of entries removed so far.
@@ -90,7 +90,7 @@ struct StreamTrimming: Equatable {
         switch rule {
         case .keepAll: return true
         case .length(let length):
-            let excess = Int(clamping: stream.header.count.reduced(by: length))
+            let excess = Int(clamping: stream.header.count.saturatingMinus(length))
             (range, countMax) = (StreamSubkey.entries, roundedToBlocks(min(excess, allowed), of: stream.header))
         case .before(let id):
             guard let last = id.previous else { return true }
@@ -100,7 +100,7 @@ struct StreamTrimming: Equatable {
         guard countMax > 0 else { return true }
         guard policy == .keep else { return try trim(&stream, upTo: countMax, in: range, hasAdded: hasAdded, &progress, &rows) }
         let least = trimsWholeBlocks ? Int(Self.entriesPerBlock) : 1
-        let (oldest, isLast) = try progress.removals(in: range, of: stream.header, rows, limit: countMax, atLeast: least)
+        let (oldest, isLast) = try progress.nextRemovals(in: range, of: stream.header, rows, limit: countMax, atLeast: least)
         let count = roundedToBlocks(oldest.count, of: stream.header)
         for entry in oldest.prefix(count) { try stream.remove(entry, from: &rows) }
         stream.header.count -= UInt64(count)
@@ -117,7 +117,7 @@ struct StreamTrimming: Equatable {
         let references = try StreamReferences(policy, of: header, in: rows)
         let passesOver = !hasAdded || header.streamState.entriesAdded.isMultiple(of: fullScanInterval(references))
         var oldest: [(id: StreamID, entry: ElementRemoval)] = []
-        let isLast: Bool = try progress.scan(range, of: header, in: rows, work: Work.write + references.work) { entry in
+        let isLast: Bool = try progress.scan(range, of: header, in: rows, work: Work.write + references.workPerEntry) { entry in
             let id = entry.streamID
             let isRemoved = try references.allowsRemoval(of: id, from: header, in: rows)
             if isRemoved { oldest.append((id, ElementRemoval(entry))) }
@@ -136,14 +136,14 @@ struct StreamTrimming: Equatable {
     /// their number. The interval is at most half of `limit`, so that trimming keeps up. It is a power of two, so that scans stay regular
     /// when it changes.
     private func fullScanInterval(_ references: StreamReferences) -> UInt64 {
-        guard references.pendingCount > Self.entriesPerBlock, limit > 1 else { return 1 }
-        return 1 << (63 - min(references.pendingCount, UInt64(limit) / 2).leadingZeroBitCount)
+        guard references.largestPendingCount > Self.entriesPerBlock, limit > 1 else { return 1 }
+        return 1 << (63 - min(references.largestPendingCount, UInt64(limit) / 2).leadingZeroBitCount)
     }
 
     /// With `trimsWholeBlocks`, rounds a number of oldest entries down to a block boundary.
     private func roundedToBlocks(_ count: Int, of stream: Collection) -> Int {
         guard trimsWholeBlocks else { return count }
-        let earlierCount = stream.streamState.entriesAdded.reduced(by: stream.count)
+        let earlierCount = stream.streamState.entriesAdded.saturatingMinus(stream.count)
         return max(0, count - Int((earlierCount &+ UInt64(count)) % UInt64(Self.entriesPerBlock)))
     }
 

@@ -8,30 +8,30 @@ struct CommonSubsequence {
 
     /// A contiguous run that both values have in common.
     struct Match: Hashable {
-        var one: ClosedRange<Int>
-        var other: ClosedRange<Int>
+        var left: ClosedRange<Int>
+        var right: ClosedRange<Int>
     }
 
-    private let one: [UInt8]
-    private let other: [UInt8]
+    private let left: [UInt8]
+    private let right: [UInt8]
     private let wordCount: Int
-    /// The dynamic programming table, with one row of bits for each byte of `one`. Bit `j` is 0 if including byte `j` of `other` makes the
+    /// The dynamic programming table, with one row of bits for each byte of `left`. Bit `j` is 0 if including byte `j` of `right` makes the
     /// common subsequence longer.
     private let rows: [UInt64]
     let length: Int
 
     /// Computes the subsequence. Returns nil if the table would exceed `cellsMax`.
-    init?(_ one: [UInt8], _ other: [UInt8]) {
-        guard (one.count + 1) * (other.count + 1) <= Self.cellsMax else { return nil }
-        self.one = one
-        self.other = other
-        let wordCount = (other.count + 63) / 64
+    init?(_ left: [UInt8], _ right: [UInt8]) {
+        guard (left.count + 1) * (right.count + 1) <= Self.cellsMax else { return nil }
+        self.left = left
+        self.right = right
+        let wordCount = (right.count + 63) / 64
         self.wordCount = wordCount
-        let positions = Self.positions(of: one, in: other, wordCount: wordCount)
+        let positions = Self.positions(of: left, in: right, wordCount: wordCount)
         var row = [UInt64](repeating: .max, count: wordCount)
         var rows: [UInt64] = []
-        rows.reserveCapacity(one.count * wordCount)
-        for byte in one {
+        rows.reserveCapacity(left.count * wordCount)
+        for byte in left {
             let first = positions.first[Int(byte)]
             var carry: UInt64 = 0
             for index in 0..<wordCount {
@@ -49,16 +49,16 @@ struct CommonSubsequence {
         length = row.reduce(0) { $0 + (~$1).nonzeroBitCount }
     }
 
-    /// Returns, for each byte value in `one`, a bitmap of its positions in `other`. `first[byte]` is the index of that bitmap in `words`.
-    private static func positions(of one: [UInt8], in other: [UInt8], wordCount: Int) -> (first: [Int], words: [UInt64]) {
+    /// Returns, for each byte value in `left`, a bitmap of its positions in `right`. `first[byte]` is the index of that bitmap in `words`.
+    private static func positions(of left: [UInt8], in right: [UInt8], wordCount: Int) -> (first: [Int], words: [UInt64]) {
         var first = [Int](repeating: -1, count: 256)
         var count = 0
-        for byte in one where first[Int(byte)] < 0 {
+        for byte in left where first[Int(byte)] < 0 {
             first[Int(byte)] = count * wordCount
             count += 1
         }
         var words = [UInt64](repeating: 0, count: count * wordCount)
-        for (position, byte) in other.enumerated() where first[Int(byte)] >= 0 {
+        for (position, byte) in right.enumerated() where first[Int(byte)] >= 0 {
             words[first[Int(byte)] + position / 64] |= 1 << UInt64(position % 64)
         }
         return (first, words)
@@ -67,14 +67,14 @@ struct CommonSubsequence {
     /// The common runs from last to first, as Redis returns them.
     var matches: [Match] {
         var matches: [Match] = []
-        var i = one.count - 1
-        var j = other.count - 1
+        var i = left.count - 1
+        var j = right.count - 1
         while i >= 0, j >= 0 {
-            if one[i] == other[j] {
-                if let last = matches.last, last.one.lowerBound == i + 1, last.other.lowerBound == j + 1 {
-                    matches[matches.count - 1] = Match(one: i...last.one.upperBound, other: j...last.other.upperBound)
+            if left[i] == right[j] {
+                if let last = matches.last, last.left.lowerBound == i + 1, last.right.lowerBound == j + 1 {
+                    matches[matches.count - 1] = Match(left: i...last.left.upperBound, right: j...last.right.upperBound)
                 } else {
-                    matches.append(Match(one: i...i, other: j...j))
+                    matches.append(Match(left: i...i, right: j...j))
                 }
                 i -= 1
                 j -= 1
@@ -87,5 +87,5 @@ struct CommonSubsequence {
         return matches
     }
 
-    var text: [UInt8] { matches.reversed().flatMap { one[$0.one] } }
+    var text: [UInt8] { matches.reversed().flatMap { left[$0.left] } }
 }

@@ -125,7 +125,7 @@ struct DecimalNumber: Hashable, Sendable {
 
     /// The number with at most 17 decimals, no trailing zeros and no exponent. Ties round to even.
     var text: [UInt8] {
-        let rounded = self.rounded
+        let rounded = self.roundedToDecimalsMax
         guard !rounded.digits.isEmpty else { return [UInt8(ascii: "0")] }
         var digits = rounded.powerOfTen > 0 ? rounded.digits(downTo: 0) : rounded.digits
         let decimals = max(-rounded.powerOfTen, 0)
@@ -140,7 +140,7 @@ struct DecimalNumber: Hashable, Sendable {
         return rounded.isNegative ? [UInt8(ascii: "-")] + text : text
     }
 
-    private var rounded: DecimalNumber {
+    private var roundedToDecimalsMax: DecimalNumber {
         let dropped = -Self.decimalsMax - powerOfTen
         guard dropped > 0 else { return self }
         guard dropped <= digits.count else { return .zero }

@@ -41,9 +41,9 @@ struct SetStringsWithTTL: WriteOperation {
     var name: String { "set many" }
 
     mutating func operands(_ coder: inout OperandCoder) {
-        coder.choice(&condition)
+        coder.rawRepresentable(&condition)
         coder.timeToLive(&timeToLive)
-        coder.each(&pairs, SetStrings.Pair()) { $1.operands(&$0) }
+        coder.list(&pairs, SetStrings.Pair()) { $1.operands(&$0) }
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {

@@ -87,7 +87,7 @@ struct CompareStrings: ReadOperation {
     }
 
     var key: Key = []
-    var other: Key = []
+    var otherKey: Key = []
     var resultKind: ResultKind = .text
     /// Shorter matches are left out.
     var matchLengthMin: Int64 = 0
@@ -115,11 +115,11 @@ struct CompareStrings: ReadOperation {
         }
         guard !isLength || !isMatches else { throw RequestError("ERR If you want both the length and indexes, please just use IDX.") }
         let key = try request.key(1)
-        let other = try request.key(2)
+        let otherKey = try request.key(2)
         let resultKind: ResultKind = isMatches ? .matches : isLength ? .length : .text
         let form = isMatches ? matches(withLengths) : isLength ? .integer : .valueOrEmpty
         return .read(
-            Self(key: key, other: other, resultKind: resultKind, matchLengthMin: isMatches ? matchLengthMin : 0),
+            Self(key: key, otherKey: otherKey, resultKind: resultKind, matchLengthMin: isMatches ? matchLengthMin : 0),
             form.withErrorText(.wrongKind, as: "ERR The specified keys must contain string values"))
     }
 
@@ -143,21 +143,21 @@ struct CompareStrings: ReadOperation {
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
-        coder.key(&other, .read)
-        coder.choice(&resultKind)
+        coder.key(&otherKey, .read)
+        coder.rawRepresentable(&resultKind)
         if resultKind == .matches { coder.number(&matchLengthMin) }
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        guard let common = CommonSubsequence(try rows.value(of: key) ?? [], try rows.value(of: other) ?? []) else {
+        guard let common = CommonSubsequence(try rows.value(of: key) ?? [], try rows.value(of: otherKey) ?? []) else {
             return .failed(.comparisonTooLarge)
         }
         switch resultKind {
         case .text: return .value(common.text)
         case .length: return .integer(Int64(common.length))
         case .matches:
-            let matches = common.matches.filter { $0.one.count >= matchLengthMin }
-            let positions = matches.flatMap { [$0.one.lowerBound, $0.one.upperBound, $0.other.lowerBound, $0.other.upperBound] }
+            let matches = common.matches.filter { $0.left.count >= matchLengthMin }
+            let positions = matches.flatMap { [$0.left.lowerBound, $0.left.upperBound, $0.right.lowerBound, $0.right.upperBound] }
             return .integers([Int64(common.length)] + positions.map { Int64($0) })
         }
     }

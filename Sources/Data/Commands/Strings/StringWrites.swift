@@ -50,7 +50,7 @@ package struct SetStrings: WriteOperation {
     package var code: OperationCode { onlyIfAbsent ? .kind(13, takesSteps: true) : .kind(2, level: 1, takesSteps: true) }
     package var variants: [SetStrings] { [SetStrings(), SetStrings(onlyIfAbsent: true)] }
 
-    package mutating func operands(_ coder: inout OperandCoder) { coder.each(&pairs, Pair()) { $1.operands(&$0) } }
+    package mutating func operands(_ coder: inout OperandCoder) { coder.list(&pairs, Pair()) { $1.operands(&$0) } }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         if let outcomeIfConditionFails: Outcome = try outcomeIfConditionFails(by: rows) { return outcomeIfConditionFails }

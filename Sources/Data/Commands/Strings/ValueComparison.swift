@@ -16,7 +16,7 @@ struct ValueComparison: Equatable {
     var operand: Bytes = []
 
     mutating func operands(_ coder: inout OperandCoder) {
-        coder.choice(&kind)
+        coder.rawRepresentable(&kind)
         coder.string(&operand)
     }
 
