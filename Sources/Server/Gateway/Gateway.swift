@@ -58,16 +58,15 @@ package final class Gateway: LoopMember {
     package var readConsistencyName: String
     /// An empty array whose storage `withClientDirectory` reuses, so that sending a push allocates no array.
     var reusablePushArray: [ClientPush] = []
-    /// How many further flushes of all `CLIENT TRACKING` caches were requested in the 50 ms after the last one. They are combined into a
-    /// single flush, to limit the rate. Nil outside those 50 ms.
+    /// The number of requests to invalidate all `CLIENT TRACKING` caches that have arrived within 50 ms of the last such invalidation. To
+    /// limit the rate, they are combined into one. Nil once those 50 ms have passed.
     var coalescedCacheFlushCount: Int?
     package let scripts: ScriptRegistry
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
     /// Exchanges Pub/Sub messages with other nodes. Only the gateway of the first event loop has one.
     package var pubSub: PubSubExchange?
-    /// Calls the completion of `stop` if no connection is left. It runs each time a connection closes, and is nil until `stop` has been
-    /// called.
+    /// A closure that completes the shutdown if no connection is left. It is called each time a connection closes. Nil before `stop`.
     private var completeShutdownIfIdle: (() -> Void)?
     private var isIdleCheckScheduled = false
     private var clientPauseTimer: Scheduled<Void>?
@@ -118,10 +117,8 @@ package final class Gateway: LoopMember {
         scripts.engine?.shardCount.store(service.shardCount, ordering: .relaxed)
     }
 
-    /// The number of clients that are connected to this node, on all event loops.
     package var connectedClientCount: Int { shared.clientCount.load(ordering: .relaxed) }
 
-    /// The node's `maxclients`.
     package var clientsMax: Int { options.clientsMax }
 
     /// Makes every event loop refresh what it caches of the node-wide state: the options, and whether any client uses `CLIENT TRACKING` or
@@ -194,7 +191,7 @@ package final class Gateway: LoopMember {
         let now = eventLoop.now
         let timeout = TimeAmount.seconds(Int64(options.idleTimeoutSeconds))
         let idle = handlersByClientID.values.filter { $0.idleSince.map { now - $0 > timeout } ?? false }
-        // As in Redis, a monitor is exempt: it only listens.
+        // As in Redis, the idle timeout does not apply to a `MONITOR` client, which only listens.
         let monitors = hasMonitors ? shared.clients.withLock { $0.monitorClientIDs } : []
         for handler in idle {
             guard let client = handler.client, !monitors.contains(client.id) else { continue }
@@ -220,7 +217,6 @@ package final class Gateway: LoopMember {
         completeShutdownIfIdle?()
     }
 
-    /// Whether the client with this id is connected to this node, on any of its event loops.
     func isClientConnected(_ id: UInt64) -> Bool { shared.clients.withLock { $0.contains(id) } }
 
     /// This loop's connections, in the order in which they connected.
@@ -280,8 +276,8 @@ extension Gateway {
         try indexes.map { (index) throws(RequestError) in database.stored(try parser.name(arguments, index)) }
     }
 
-    /// Returns the request's keys if the shard's leader has to run it like a script (as a procedure), and nil otherwise. This applies only
-    /// to certain costly commands. They need it if they are too large for the shard's log. They also need it within a
+    /// Returns the command's keys if the shard's leader has to run it like a script (as a procedure), and nil otherwise. Only costly
+    /// commands with `hasProcedureFallback` run that way. They do so if they are too large for the shard's log, or are inside a
     /// transaction, where many of them could stall every replica.
     func keysIfMustRunAsProcedure(_ parsed: ParsedCommand, isInTransaction: Bool) -> [Key]? {
         guard parsed.hasProcedureFallback, let operation = parsed.operation else { return nil }

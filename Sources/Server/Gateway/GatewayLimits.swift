@@ -17,8 +17,8 @@ package struct GatewayLimits: Hashable, Sendable {
     /// The highest value to which `commandBytesMax` can be raised, and the size limit of `RESTORE`. It is chosen so that such a command
     /// still fits in one message between nodes.
     package var commandBytesHardMax: Int = (64 << 20) + (512 << 10)
-    /// How many members a geospatial search may examine on the shard's storage thread, which takes about a millisecond. A wider search is
-    /// run by the leader in the way of a script, so that it does not hold up that thread.
+    /// The most members that a geospatial search may examine on the shard's storage thread. The default takes about a millisecond. The
+    /// leader runs a larger search like a script, so that it does not block the storage thread.
     package var geoSearchExaminedMembersMax: Int = 512
     /// A request of at least this size is parsed by the `GatewayWorker`, and not on the event loop.
     package var requestBytesMinForOffload: Int = 512 << 10
@@ -38,8 +38,8 @@ package struct GatewayLimits: Hashable, Sendable {
     /// How many bytes of replies a client's channel may buffer before the gateway stops writing to it. A longer reply is sent in chunks.
     package var channelWriteBufferBytes = 1 << 20
     /// Limits the total size of the replies that all clients have not read yet, in bytes. Above a third of it, the clients with the largest
-    /// backlog can start no more requests. Above two thirds, nearly no client can. If a reply does not fit at all, a read is answered
-    /// `-BUSY` instead, and after a write the client is closed.
+    /// backlog can start no more requests. Above two thirds, nearly no client can. If the reply to a read does not fit, the client gets
+    /// `-BUSY`. If the reply to a write does not fit, the client is disconnected.
     ///
     /// The limit is large because many client libraries write a whole pipeline before they read its first reply. Together with
     /// `totalBufferedRequestBytesMax` it makes 256 MiB. That is enough for several pipelines with 10,000 replies of 2 KB, and little
@@ -55,11 +55,11 @@ package struct GatewayLimits: Hashable, Sendable {
     /// Limits the total size of the requests that wait in buffers because their clients have not read earlier replies, in bytes. Above half
     /// of it, the gateway stops reading from the clients with the most buffered input.
     package var totalBufferedRequestBytesMax = 64 << 20
-    /// A client that reads none of its replies for this long is closed, unless it sends something meanwhile and the gateway still reads
-    /// from it.
+    /// How long a client may go without reading any of its replies before it is disconnected. A client stays connected while it keeps
+    /// sending requests and the gateway keeps reading them.
     package var stalledClientTimeout = TimeAmount.seconds(60)
-    /// How long, at most, the gateway stops reading from a client after every command of one socket read was answered `-BUSY`. What the
-    /// client sends meanwhile is then handled in one batch, so that refusing it takes less time away from other clients.
+    /// The longest pause in reading from a client after a whole batch of its commands was answered `-BUSY`. The requests that it sends
+    /// during the pause are then refused in one batch, which takes less time away from other clients.
     package var busyReplyBackoff = TimeAmount.milliseconds(50)
     /// The most keys that `KEYS` returns. With more, it fails with an error that recommends `SCAN`.
     package var keysCommandResultsMax = 1_000_000

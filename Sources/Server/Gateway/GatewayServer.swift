@@ -158,7 +158,6 @@ package final class GatewayServer {
     }
 }
 
-/// The error for a TCP port or Unix socket on which the gateway can't listen.
 package struct GatewayListenError: Error, CustomStringConvertible {
     package let description: String
 

@@ -13,7 +13,7 @@ package protocol CommandService: AnyObject {
         -> Int?
     /// Executes consecutive reads, or consecutive writes, of one pipeline. No command overtakes an earlier one in a shard that both use.
     func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
-    /// Checks whether this node holds a lease that lets it read the key's shard locally, and stores the result in `checked`. Does nothing
+    /// Checks whether this node holds a lease that lets it read the key's shard locally, and caches the result in `checked`. Does nothing
     /// if `checked` already holds the result for that shard. Sets `checked` to nil if no shard owns the key.
     func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?)
     /// Answers a short read-only script or transaction synchronously, and also returns its shard's index in the cluster's list of shards.
@@ -21,7 +21,6 @@ package protocol CommandService: AnyObject {
     func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
     /// Carries out an operator's request. `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
-    /// Returns the address at which the named node accepts clients, or nil if the cluster has no such node.
     func clientAddress(ofNode name: String) -> Address?
     func shardPlacement(of keys: [Key]) -> KeyPlacement
     var transactionCounts: TransactionCounts { get }
@@ -38,7 +37,6 @@ package protocol CommandService: AnyObject {
     func statusJSON(completion: @escaping (String) -> Void)
     /// The fields of `INFO` as name and value, in order, by section.
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
-    /// Resets the cumulative counters of `INFO` to 0.
     func resetStatistics()
 }
 
@@ -82,8 +80,8 @@ package enum KeyPlacement: Hashable, Sendable {
 }
 
 extension ServiceReply {
-    /// The reply when a script or transaction has stopped, without any effect, because it needs a key of another shard. It is encoded as a
-    /// `ProcedureReply`. The leading 0 is its number of attachments, such as Pub/Sub messages.
+    /// The reply of a script or transaction that has stopped, without any effect, because it needs a key of another shard. The value is an
+    /// encoded `ProcedureReply`, whose leading 0 says that nothing, such as a Pub/Sub message, is attached.
     package static let procedureNeedsOtherShard: ServiceReply = .outcome(.value([0] + Procedure.needsOtherShardReply))
 }
 
@@ -99,6 +97,5 @@ package enum ServiceRequest: Hashable, Sendable {
     case totalKeyCount(isLocal: Bool, in: Database = .first)
     /// The statistics for `INFO keyspace`, summed over all shards. They come from this node's own replicas where it has any.
     case keyspaceStatistics
-    /// A random key of any shard.
     case randomKey(isLocal: Bool, in: Database = .first)
 }

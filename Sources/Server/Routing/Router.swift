@@ -12,7 +12,6 @@ package struct RouterClock {
     static let keyHandOverRetryDelay: TimeSpan = .milliseconds(5)
 
     let now: () -> Instant
-    /// Calls the closure after the given delay.
     let runAfter: (TimeSpan, @escaping () -> Void) -> Void
     /// Returns the wall clock's time, in milliseconds since 1970.
     let wallMilliseconds: () -> UInt64
@@ -137,8 +136,8 @@ package final class Router: CommandService {
         }
     }
 
-    /// For each shard that may still be waiting to receive its keys, the shard that sends them, both by name. Such a shard can have a
-    /// leader and yet serve no keys, so only `findUnreadableShards` shows whether it is available.
+    /// The source shard of each key move that may be unfinished, by the move's destination shard. Both are shard names. A destination can
+    /// have a leader and yet serve no keys, so only `findUnreadableShards` shows whether it is available.
     package var keyMoveSourceByDestination: [String: String] {
         keyRoutes.keyMoveSourceByDestination.reduce(into: [:]) { names, pair in
             if let owner = cluster.history[pair.key] { names[owner.name] = cluster.history[pair.value]?.name }
@@ -321,8 +320,8 @@ package final class Router: CommandService {
         if let wait = MultiShardBlockingWait(command, ordinals: ordinals) {
             return wait.execute(at: executors, clock: clock, completion: completion)
         }
-        // Two kinds of read need no transaction, and are split by shard: `WATCH`, which need not begin at the same instant for all keys,
-        // and a read after `READONLY`, which promises no consistency across shards.
+        // Two kinds of read are split by shard without a transaction. `WATCH` need not begin at the same instant for all keys, and a read
+        // after `READONLY` promises no consistency across shards.
         let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }
         if isWatch || isLocal, let split = FanOutCommand(command, keys: keys, ordinals: ordinals) {
             return split.execute(at: executors, isLocal: isLocal, completion: completion)
@@ -355,8 +354,8 @@ package final class Router: CommandService {
         }
     }
 
-    /// Executes a command that covers all keys of a shard, such as `SCAN` or `DBSIZE`. It then asks the shard whether keys have moved to a
-    /// new shard that this node does not know yet. If so, the command has missed those keys, and fails.
+    /// Executes a command that covers all keys of a shard, such as `SCAN` or `DBSIZE`. Afterwards it asks the shard whether it has handed
+    /// keys over to a shard that is not in this node's cluster map yet. If so, the command has missed those keys, and fails.
     private func executeKeyspaceCommand(
         _ command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
@@ -374,9 +373,9 @@ package final class Router: CommandService {
         }
     }
 
-    /// Executes a script or transaction in one shard, which refuses it if it uses a key that has moved away. If the declared keys (`named`)
-    /// are the moving ones, the refusal is passed on, since a retry will reach their new shard. Otherwise the reply becomes
-    /// `procedureNeedsOtherShard`, so that the command is run again across shards.
+    /// Executes a script or transaction in one shard. The shard refuses it if it uses a key that has moved away. If that may be one of its
+    /// declared keys (`named`), the caller gets the refusal, since a retry will reach the key's new shard. Otherwise the caller gets
+    /// `procedureNeedsOtherShard`, and runs the command again across shards.
     private func executeProcedure(
         _ script: Command, naming named: [Key], at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
@@ -420,8 +419,8 @@ extension Router {
         }
     }
 
-    /// Tells `then` whether this node's replicas of the source and the destination have both applied the end of every split and merge. They
-    /// apply their logs independently, so until then both or neither may count a key.
+    /// Tells `then` whether every split and merge has finished in this node's replicas of both the source and the destination shard. The
+    /// two replicas apply their logs independently, so until then a moving key may be counted twice, or not at all.
     private func checkKeyMovesAppliedLocally(then: @escaping (Bool) -> Void) {
         var receivers: [ShardID: Set<UInt32>] = [:]
         for shard in cluster.shards where !shard.isSplitCancelled {
@@ -453,7 +452,7 @@ extension Router {
         }
     }
 
-    /// Counts each shard's keys in `database`. Without `isExact`, a shard that is handing keys over is reported as having one key.
+    /// Counts each shard's keys in `database`. Unless `isExact` is true, a shard that is handing keys over gets the placeholder count 1.
     private func countKeysPerShard(
         isLocal: Bool, in database: Database, isExact: Bool, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void

@@ -22,8 +22,8 @@ struct ACLSelector: Hashable, Sendable {
     /// `SELECT 0`.
     private var allowedFirstArguments: [ObjectIdentifier: Set<Bytes>] = [:]
     private var keyPatterns: [KeyPattern] = []
-    /// Whether the rule `~*` or `allkeys` was given, so that a request's keys need no check. It stays false for the pair `%R~*` and `%W~*`,
-    /// although that also allows all keys.
+    /// Whether the rule `~*` or `allkeys` was given, so that a request's keys need no check. The rules `%R~*` and `%W~*` together also
+    /// allow all keys, but they do not set this flag.
     private(set) var allowsAllKeys = false
     private var channelPatterns: [String] = []
     /// The numbers of the allowed databases. Nil if all are allowed.

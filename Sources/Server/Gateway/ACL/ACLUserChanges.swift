@@ -12,7 +12,8 @@ package struct ACLUserChanges: Codable, Hashable, Sendable {
     /// Each changed user's *base*: its line in the configuration files at the time of the change. Comparing with the base reveals later
     /// edits to the files. Release 0.7.0 ignores this field, and drops it with its next change.
     private var bases: [String: String]?
-    /// The checksums of the lines in the nodes' files that differ from a user's base, by user name and then by node name.
+    /// For each changed user, the nodes whose configuration files no longer match that user's entry in `bases`. Maps the user's name, and
+    /// then the node's name, to the checksum of the user's ACL line in that node's files.
     private var filedLines: [String: [String: String]]?
 
     /// The limit on the total size of the changed users' ACL lines. It is small because every node polls all of them once a second.
@@ -34,8 +35,9 @@ package struct ACLUserChanges: Codable, Hashable, Sendable {
         return !changed.hasPasswords(of: filed)
     }
 
-    /// Returns a copy that records the user lines in the files of `node`, or nil if nothing is new. Once all `nodes` have the same line for
-    /// a changed user, that line becomes the user's base. Otherwise the user and its passwords would survive the line's removal.
+    /// Returns a copy that records how the configuration files of `node` define each changed user, or nil if that is recorded already. Once
+    /// all `nodes` have the same new line for a user, that line is stored in `bases`. Without this, deleting the line from the files later
+    /// would not delete the user and its passwords.
     package func updatingBases(from files: Users, at node: String, of nodes: [String]) -> ACLUserChanges? {
         guard !files.hasNoConfiguredUsers else { return nil }
         var next = self
@@ -60,7 +62,8 @@ package struct ACLUserChanges: Codable, Hashable, Sendable {
         guard let line = lines[name], let changed = try? UserDefinition(line: line) else { return nil }
         guard let baseLine = bases?[name] else { return changed }
         guard let base = try? UserDefinition(line: baseLine), let filed = files[name]?.definition else { return nil }
-        // Do not merge if the files define no users at all, because that would give `default` full access without a password.
+        // If the files define no users, `filed` is the built-in `default` user. Do not merge with that one, because it has full access
+        // without a password.
         return files.hasNoConfiguredUsers ? changed : changed.merging(editsFrom: base, to: filed)
     }
 
@@ -91,7 +94,8 @@ package struct ACLUserChanges: Codable, Hashable, Sendable {
             guard !names.contains("default") else { throw RequestError("ERR The 'default' user cannot be removed") }
             let found = Set<String>(names.filter { users[$0] != nil })
             for name in names where found.contains(name) || bases?[name] != nil {
-                // A user with a base may still be in the files of other nodes.
+                // An empty line marks the user as deleted. The mark is needed if this node's files define the user. It is also needed if
+                // the user has an entry in `bases`, since other nodes' files may still define it.
                 lines[name] = files[name] == nil && bases?[name] == nil ? nil : ""
                 setBaseLine(of: name, to: nil)
             }

@@ -44,8 +44,8 @@ final class BlockedCommand {
         /// The client has been answered or has disconnected, and no command that could pop an element is in flight.
         case ended
 
-        /// Whether the client still needs a reply, and no command that could pop an element is in flight. Ending the wait then loses no
-        /// element.
+        /// Whether the client still needs a reply, and no command that could pop an element is in flight. In these states, the wait can be
+        /// ended without losing an element.
         var isWaiting: Bool {
             switch self {
             case .resolvingLastStreamIDs, .waitingForElement, .awaitingWrongTypeCheck: true
@@ -72,8 +72,8 @@ final class BlockedCommand {
     private var leaderWaitRequest: AwaitElements
     private var timer: Scheduled<Void>?
     private var state: State = .waitingForElement
-    /// Whether the leader has this client in its queue of blocked clients, or may have reserved an element for it. `state` does not tell
-    /// this: after `gracePeriodAfterTimeout`, the non-blocking command is sent while the client is still queued.
+    /// Whether the leader has this client in its queue of blocked clients, or may have reserved an element for it. This can't be derived
+    /// from `state`: after `gracePeriodAfterTimeout`, the non-blocking command is sent while the client is still queued.
     private var isQueuedAtLeader: Bool = false
     /// Whether the client's timeout has passed. That alone does not end the command: a last attempt to find an element has to fail first.
     private var hasTimedOut: Bool = false
@@ -109,8 +109,8 @@ final class BlockedCommand {
             }
         }
         if case .entries(let ids) = leaderWaitRequest.awaited, ids.contains(.last) { return resolveLastStreamIDs(ids) }
-        // `XREADGROUP` is run once without blocking before it waits, because waiting alone does not register the consumer with its group.
-        // That run is skipped if the client made the same one within the last second, to save a busy consumer an extra write each time.
+        // Run `XREADGROUP` once without blocking before it waits, because waiting alone does not register the consumer with its group. Skip
+        // that run if the client ran the same command within the last second. This saves a busy consumer one write for each call.
         let isKnown: Bool =
             client.lastConsumerRegistration.map { $0.command == nonBlockingCommand && client.lastRequestAt - $0.at < .seconds(1) }
             ?? false
@@ -150,8 +150,8 @@ final class BlockedCommand {
             case .outcome(.integer(0)):
                 leaderWaitRequest.hasWaited = true
                 waitAtLeader()
-            // The answer -1 means that the leader has not checked the keys. Wait again, but leave `hasWaited` unset, so that a key of the
-            // wrong type is still reported.
+            // The answer -1 means that the leader has not checked the keys' types. Wait again, but leave `hasWaited` false, so that the
+            // next wait still reports a key of the wrong type.
             case .outcome(.integer(-1)) where state != .awaitingWrongTypeCheck: waitAtLeader()
             case .outcome(.integer): sendNonBlockingCommand()
             default: end(with: reply)
@@ -159,8 +159,8 @@ final class BlockedCommand {
         }
     }
 
-    /// Asks the leader one last time, after the timeout, whether an element is available. The wait request is wrapped in a transaction,
-    /// because there the leader answers it immediately with the number of elements at each key, instead of queueing it.
+    /// After the timeout, asks the leader one last time whether an element is available. The request is wrapped in a transaction, because a
+    /// request inside a transaction never blocks: the leader immediately returns the number of elements at each key.
     private func checkForElementAfterTimeout() {
         invariant(hasTimedOut, "only a timeout leads to the last check")
         guard state.needsReply else { return }
@@ -179,9 +179,9 @@ final class BlockedCommand {
         }
     }
 
-    /// Ends a wait that has timed out without an element. `keys` are the keys that now have the wrong type. That is an error only if the
-    /// type was wrong already when the client blocked, which the leader's answer to the pending wait request tells. `StopAwaiting` makes
-    /// the leader send that answer, if it has not done so yet.
+    /// Ends a wait that has timed out without an element. `keys` are the keys that now have the wrong type. The client gets an error only
+    /// if their type was already wrong when it blocked. The leader's answer to the pending wait request says whether it was, so
+    /// `StopAwaiting` is sent to force that answer.
     private func endTimedOutWait(wrongTypeKeys keys: [Key]) {
         guard !keys.isEmpty, !leaderWaitRequest.hasWaited else { return end(with: .outcome(Self.noElementOutcome)) }
         state = .awaitingWrongTypeCheck
@@ -199,8 +199,8 @@ final class BlockedCommand {
             }
             state = .waitingForElement
             guard reply == .outcome(Self.noElementOutcome) || reply == .outcome(.value(nil)) else {
-                // If the command has failed, or may have popped from another of its keys, the element that the leader reserved for this
-                // client can still be reserved. Setting `isQueuedAtLeader` makes `end` tell the leader to release it.
+                // The leader may still hold an element in reserve for this client, if the command has failed or has popped from a different
+                // key. Set `isQueuedAtLeader`, so that `end` tells the leader to release that element.
                 let hasFailed = if case .outcome(.failed) = reply { true } else { false }
                 if leaderWaitRequest.consumesElement, leaderWaitRequest.keys.count > 1 || hasFailed { isQueuedAtLeader = true }
                 return end(with: reply)
@@ -229,8 +229,8 @@ final class BlockedCommand {
         }
     }
 
-    /// Postpones a `CLIENT TRACKING` invalidation until after this command's reply, if the non-blocking command is in flight and may have
-    /// caused it. Returns whether it was postponed. Nothing is postponed while the client only waits for an element.
+    /// Postpones a `CLIENT TRACKING` invalidation until after this command's reply, and returns whether it did. An invalidation is
+    /// postponed only if the non-blocking form (`LPOP` for `BLPOP`) is in flight, and so may have changed these keys itself.
     func tryDeferInvalidation(of keys: [Key]?, send: @escaping () -> Void) -> Bool {
         guard state.isCommandInFlight, sendDeferredInvalidation == nil, nonBlockingCommand.write != nil, let keys else { return false }
         guard Set(nonBlockingCommand.keys.all).isSuperset(of: keys) else { return false }

@@ -5,7 +5,8 @@ import DecreeShardState
 
 /// The prefixes that a client has given to `CLIENT TRACKING … BCAST`. None overlap, so a binary search finds a key's only match.
 struct BroadcastPrefixes: Hashable {
-    /// Prefixes are limited because each change sorts them all on the event loop, and no client memory limit counts them.
+    /// The most prefixes that one client may have. The limit is needed because each change sorts them all on the event loop, and because
+    /// they do not count against any memory limit.
     private static let countMax: Int = 10_000
     private static let bytesMax: Int = 1 << 20
 
@@ -19,7 +20,7 @@ struct BroadcastPrefixes: Hashable {
         guard merged.count <= Self.countMax, merged.reduce(0, { $0 + $1.count }) <= Self.bytesMax else {
             throw RequestError("ERR a client may track at most 10,000 prefixes, of 1 MiB together: use fewer and shorter ones")
         }
-        // If any two prefixes overlap, then two adjacent ones do.
+        // Comparing neighbours in sorted order is enough: if any prefix begins with another one, then so does some adjacent pair.
         let order = merged.indices.sorted { merged[$0].lexicographicallyPrecedes(merged[$1]) }
         for (shorter, longer) in zip(order, order.dropFirst()) where merged[longer].starts(with: merged[shorter]) {
             let new = String(decoding: merged[max(shorter, longer)], as: UTF8.self)

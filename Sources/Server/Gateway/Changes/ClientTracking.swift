@@ -21,13 +21,13 @@ struct ClientTracking {
         var redirectClientID: UInt64?
         /// Whether the next command's keys are cached, as chosen by `CLIENT CACHING`. Nil if the client has made no choice.
         var cachingChoice: Bool?
-        /// Whether the next command resets `cachingChoice`. It is set when a command begins, because `CLIENT CACHING` applies to one
-        /// command only.
+        /// Whether a command has begun since `cachingChoice` was set. If so, the next command resets the choice, because `CLIENT CACHING`
+        /// applies to one command only.
         var isCachingChoiceConsumed: Bool = false
         /// Whether the client wants no invalidations for its own writes (`NOLOOP`).
         var ignoresOwnWrites: Bool = false
-        /// A random number that the client's scripts carry into the log, so that `NOLOOP` can recognize the changes that they make. The
-        /// client's id would not do, since clients of other nodes have the same ids.
+        /// A random number that is logged with each of the client's scripts, so that `NOLOOP` can tell which key changes this client made.
+        /// The client's id can't be used for that, since it is unique only within one node.
         var noLoopScriptToken: UInt64 = 0
 
         var isBroadcast: Bool { if case .broadcast = kind { true } else { false } }
@@ -44,7 +44,7 @@ struct ClientTracking {
     private var broadcastPrefixesByClient: [UInt64: BroadcastPrefixes] = [:]
     /// Each tracking client's options, as they were when it turned tracking on.
     private(set) var modesByClient: [UInt64: Mode] = [:]
-    /// The ACL user of each tracking client whose ACL rules forbid some keys, by the client's id.
+    /// The ACL users of those tracking clients that may not access every key, by client id.
     private var keyRestrictedUsersByClient: [UInt64: User] = [:]
 
     var noLoopWrites = PendingNoLoopWrites()
@@ -75,8 +75,8 @@ struct ClientTracking {
         for key in keys { trackedKeys.add(client, to: key) }
     }
 
-    /// Starts tracking the keys that a script has read. Keys that may have changed since the script was sent are returned instead, for the
-    /// caller to invalidate. `mark` is the counter of `recentChanges` from when the script was sent.
+    /// Starts tracking the keys that a script has read. Keys that may have changed since the script was sent are not tracked, but returned
+    /// for the caller to invalidate. `mark` is the value that the change counter of `recentChanges` had when the script was sent.
     mutating func trackScriptKeysAndListChanged(_ client: UInt64, _ keys: [Key], since mark: UInt64) -> [Key] {
         var changed: [Key] = []
         for key in keys {
@@ -96,8 +96,8 @@ struct ClientTracking {
         keysMax > 0 && keyCount > keysMax ? Array(trackedKeys.clientsByKey.keys.prefix(keyCount - keysMax)) : []
     }
 
-    /// Called when a read is answered. Returns those of its keys that have changed since it was sent, because the reply may have their old
-    /// values. In broadcast mode the keys were tracked only for this check, so they are removed here.
+    /// Finishes a read, and returns those of its keys that changed while it was in flight, since its reply may hold their old values. For a
+    /// client in broadcast mode, it also stops tracking the keys, which were tracked only to detect such changes.
     mutating func endReadAndListChangedKeys(_ client: UInt64, _ keys: [[UInt8]]) -> [[UInt8]] {
         let changed = keys.filter { trackedKeys.clientsByKey[$0]?.contains(client) != true }
         guard broadcastPrefixesByClient[client] != nil else { return changed }

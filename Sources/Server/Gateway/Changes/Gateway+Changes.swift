@@ -58,8 +58,8 @@ extension Gateway {
         return keys[0]
     }
 
-    /// If the write of a `CLIENT TRACKING … NOLOOP` client has failed, sends that client an invalidation for the key. An identical write by
-    /// another client may have been mistaken for the failed one, in which case the client was not told of that change.
+    /// Handles the reply to a write of a `CLIENT TRACKING … NOLOOP` client. If the write has failed, invalidates the key for that client.
+    /// Another client may have made an identical write, whose invalidation was withheld because it looked like this client's own.
     func noLoopWriteEnded(_ key: Key, _ reply: ServiceReply, _ client: ClientState) {
         guard case .failed = reply else { return }
         withClientDirectory { clients in
@@ -105,8 +105,8 @@ extension Gateway {
             case .everyKeyRead: true
             case .optIn: mode.cachingChoice == true
             case .optOut: mode.cachingChoice != false
-            // Even in broadcast mode, the keys of a read are tracked until its reply. If their invalidation overtakes the reply, it can
-            // then be sent again after the reply.
+            // Broadcast mode also tracks the keys of a read, but only until the read's reply. If an invalidation of those keys reaches the
+            // client before the reply, it is then repeated after the reply.
             case .broadcast(let prefixes): keys?.contains(where: prefixes.matches) ?? true
             }
         mode.cachingChoice = nil
@@ -114,8 +114,8 @@ extension Gateway {
         return isWanted
     }
 
-    /// Returns the node's counter of key changes, or nil if the client does not cache what it reads. It is read before a script is sent, so
-    /// that `trackScriptKeysAndListChanged` can later tell which keys have changed while the script ran.
+    /// Called before a script is sent. Returns the node's current count of key changes, from which `trackScriptKeysAndListChanged` later
+    /// tells which keys changed while the script ran. Returns nil if the client will not cache what the script reads.
     func beginScriptTracking(_ client: ClientState) -> UInt64? {
         takeShouldTrackKeys(nil, client) ? shared.clients.withLock { $0.tracking.recentChanges.startRecordingAndGetCounter() } : nil
     }

@@ -15,8 +15,8 @@ struct PendingNoLoopWrites {
     /// The size of all writes that were added since `writes` was last empty. Removing a write does not lower it.
     private var byteCount: Int = 0
 
-    /// Records a write. This happens before the write is sent, so that the report of its key change can't arrive first. Writes beyond the
-    /// size limits are not kept, which only costs their clients a needless invalidation.
+    /// Records a write. It must be called before the write is sent, since the shard could otherwise report the key's change first. Writes
+    /// beyond the size limits are dropped, with the harmless result that their clients get a needless invalidation.
     mutating func add(_ mutation: Mutation, of key: Key, by client: UInt64) {
         if writes.isEmpty || byteCount >= Self.bytesMax {
             writes = [:]
@@ -28,9 +28,9 @@ struct PendingNoLoopWrites {
 
     mutating func removeWrites(_ key: Key) { writes[key] = nil }
 
-    /// Returns the id of the client whose recorded write has caused `changes`, and removes that write and the key's earlier ones. If no
-    /// write matches, all recorded writes of the changed keys are removed, so that a write which had no effect can't be matched with a
-    /// later change.
+    /// Finds the recorded write that caused `changes`, and returns the id of its client. That write and the earlier ones of its key are
+    /// removed. If no write matches, returns nil and removes all writes of the changed keys. A write that had no effect could otherwise be
+    /// mistaken for the cause of a later change.
     mutating func takeWriterID(of changes: KeyChanges) -> UInt64? {
         guard !writes.isEmpty else { return nil }
         if changes.changes.count == 1, let key = changes.changes.first?.key, let cause = changes.cause.command as? Mutation,

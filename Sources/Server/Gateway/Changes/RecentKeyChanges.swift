@@ -10,8 +10,8 @@ struct RecentKeyChanges {
     /// The value of `changeCounter` when the record was last cleared. A script that was sent before that has to assume that every key has
     /// changed.
     private var counterAtLastClear: UInt64 = 0
-    /// For each key: the `changeCounter` of its last change (`at`), the client that made it (`writer`), and the counter of the last change
-    /// by anyone else (`otherAt`). Nil while nothing is recorded, which is until a tracking client runs a script.
+    /// The last change of each key: `at` is its `changeCounter`, and `writer` is the client that made it. `otherAt` is the counter of the
+    /// last change that did not come from `writer`. Nil until a tracking client runs a script, which starts the recording.
     private var lastChangeByKey: [Key: (at: UInt64, writer: UInt64?, otherAt: UInt64)]?
 
     /// Starts recording if necessary, and returns the current `changeCounter`, to be passed to `mayHaveChanged` later. It is called before

@@ -24,8 +24,8 @@ struct ClusterEmulation {
         self.client = client
     }
 
-    /// Whether this node is the one that the client is told is its primary. If so, the `READONLY` command is ignored, because some
-    /// libraries send it on every connection and still expect the newest data from their primary.
+    /// Whether this node is the client's assigned primary. If so, the `READONLY` command is ignored, because some libraries send it on
+    /// every connection and still expect the newest data from their primary.
     var isClientAssignedToThisNode: Bool {
         slotMap.map { $0.topology.hasAssignedPrimary && $0.topology.primary.node == $0.topology.memberForThisNode.node } ?? false
     }

@@ -17,7 +17,6 @@ struct SlotMap {
 
     var emulatedShardID: String { String(decoding: SHA1.hexadecimal(Array(topology.clusterName.utf8)), as: UTF8.self) }
 
-    /// The reply to `CLUSTER SLOTS`.
     var clusterSlotsReply: Reply {
         let nodes: [Reply] = members.filter(isReportedOnline).map { member -> Reply in
             .array([.text(member.clientAddress.host), .integer(Int64(member.clientAddress.port)), .text(member.id), .map([])])
@@ -25,7 +24,6 @@ struct SlotMap {
         return .array([.array(Self.fullSlotRange + nodes)])
     }
 
-    /// The reply to `CLUSTER SHARDS`.
     var clusterShardsReply: Reply {
         let nodes: [Reply] = members.map { member -> Reply in
             var fields: [(String, Reply)] = [("id", .text(member.id)), ("port", .integer(Int64(member.clientAddress.port)))]
@@ -41,7 +39,6 @@ struct SlotMap {
         return .array([.map([.text("slots"), .array(Self.fullSlotRange), .text("nodes"), .array(nodes)])])
     }
 
-    /// The text of the reply to `CLUSTER NODES`.
     var clusterNodesText: String { members.map { clusterNodesLine(of: $0) + "\n" }.joined() }
 
     /// Returns the reply to `CLUSTER REPLICAS` for the node with this id.
@@ -51,7 +48,6 @@ struct SlotMap {
         return .array(topology.replicas.map { .text(clusterNodesLine(of: $0)) })
     }
 
-    /// The text of the reply to `CLUSTER INFO`.
     var clusterInfoText: String {
         let serves = topology.memberForThisNode.canServeClients
         let servedCount = serves ? HashSlot.count : 0
@@ -71,8 +67,8 @@ struct SlotMap {
 
     private func isPrimary(_ member: Member) -> Bool { member.node == topology.primary.node }
 
-    /// Whether to report the node as online. The client's primary is always reported so: without a majority, this node can only guess which
-    /// node works, and the client would not try one that is marked as failed.
+    /// Whether to report the node as online. The client's primary always is, even if it seems to be down. Without a majority, that primary
+    /// is this node's best guess at a working node, and the client would not try it if it were marked as failed.
     private func isReportedOnline(_ member: Member) -> Bool { member.canServeClients || isPrimary(member) }
 
     /// Returns `host:port`. An IPv6 host gets no brackets, because Redis writes none.
@@ -85,7 +81,7 @@ struct SlotMap {
         if !isReportedOnline(member) { flags.append("fail") }
         var words = [member.id, "\(endpoint(of: member))@\(member.node.peer.port)", flags.joined(separator: ",")]
         words.append(isPrimary(member) ? "-" : topology.primary.id)
-        // The two zeros are the times of the last ping and pong.
+        // The two zeros are the fields `ping-sent` and `pong-recv` of the node's line in `CLUSTER NODES`.
         words.append("0 0 \(reportedConfigEpoch)")
         words.append(isOwn || isReportedOnline(member) ? "connected" : "disconnected")
         if isPrimary(member) { words.append("0-\(HashSlot.count - 1)") }

@@ -5,7 +5,6 @@ import DecreeRouting
 import NIOCore
 import Synchronization
 
-/// The commands `AUTH` and `ACL`.
 enum ACLCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(

@@ -3,7 +3,6 @@ import DecreeLoops
 import DecreeRESP
 import NIOCore
 
-/// `CLIENT`: commands about the connections of this node.
 enum ClientCommands {
     static let parentCommand = CommandSpecification(
         container: "client", .connection, since: "2.4.0", "A container for client connection commands.", subcommands)

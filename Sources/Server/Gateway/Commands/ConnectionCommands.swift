@@ -5,7 +5,6 @@ import DecreeRows
 import DecreeScripting
 import DecreeSharding
 
-/// Commands about the connection itself.
 enum ConnectionCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(

@@ -97,7 +97,6 @@ enum IntrospectionCommands {
 }
 
 extension CommandSpecification {
-    /// This command's entry in the reply to `COMMAND` or `COMMAND INFO`.
     fileprivate var commandInfoReply: Reply {
         let name = self.name
         let arity = self.arity
@@ -113,7 +112,6 @@ extension CommandSpecification {
         ])
     }
 
-    /// This command's entry in the reply to `COMMAND DOCS`.
     fileprivate var commandDocsReply: Reply {
         var items: [Reply] = [
             .text("summary"), .text(self.summary), .text("since"), .text(self.since), .text("group"), .text(self.group.rawValue),

@@ -5,7 +5,6 @@ import DecreeScripting
 import DecreeShardState
 import Synchronization
 
-/// Publishing, subscribing, and `PUBSUB`.
 enum PubSubCommands {
     static let all: [CommandSpecification] = [
         subscribeCommand(.channel, since: "2.0.0", "Listens for messages published to the given channels."),
@@ -85,8 +84,8 @@ enum PubSubCommands {
             scriptCallKind: .answeredByNode
         ) {
             arguments, client, gateway in
-            // In cluster mode, report 0 subscribers on a connection that uses this node as a replica. Socket.IO adds up the counts of all
-            // nodes, and the primary's count already covers the whole cluster.
+            // In cluster mode, `PUBSUB NUMSUB` reports 0 on a connection that uses this node as a replica. The Socket.IO library adds up
+            // the counts of all nodes, and the primary's count already covers the whole cluster.
             guard name.hasSuffix("numsub"), client.readsFromLocalReplica,
                 ClusterEmulation(gateway, client)?.isClientAssignedToThisNode == false
             else {

@@ -7,7 +7,6 @@ import DecreeShardState
 import DecreeSharding
 import NIOCore
 
-/// The commands `EVAL`, `EVALSHA` and `SCRIPT`.
 enum ScriptCommands {
     static let all: [CommandSpecification] = [
         evalCommand("eval", .source(isReadOnly: false), "Executes a Lua script."),

@@ -10,8 +10,8 @@ import NIOCore
 enum SentinelCommands {
     private typealias Fields = [(String, String)]
 
-    /// Which nodes the reply to a subcommand names. A reply that names the primary or the replicas is delayed until the other nodes have
-    /// had time to learn this client's primary.
+    /// What the reply to a `SENTINEL` subcommand reveals: the client's primary, its replicas, or neither. A reply that reveals either is
+    /// delayed until the other nodes have had time to learn this client's primary.
     private enum ReplySubject { case nothing, primary, replicas }
 
     static let parentCommand = CommandSpecification(
@@ -130,8 +130,8 @@ enum SentinelCommands {
             })
     }
 
-    /// Returns the reply to `SENTINEL SENTINELS`. A client that asks on the dedicated Sentinel port is told only of nodes that have such a
-    /// port. The others would be listed with their data port, which its library would not accept as a Sentinel.
+    /// Returns the reply to `SENTINEL SENTINELS`. On the dedicated Sentinel port, the reply lists only nodes that also have such a port.
+    /// Any other node would be listed with its data port, which the client's library would not accept as a Sentinel.
     private static func sentinelsReply(_ topology: ClientTopology, at entrance: ListenerKind) -> Reply {
         let others: [ClientTopology.Member] = topology.members(except: topology.memberForThisNode.node).filter {
             entrance != .sentinel || $0.node.sentinel != nil

@@ -1,7 +1,6 @@
 import DecreeCommands
 import DecreeRESP
 
-/// The subcommands of `CLIENT` for client-side caching.
 enum TrackingCommands {
     static let trackingCommand = CommandSpecification(
         "client|tracking", arity: -3, .noscriptLoadingStale, .connection, since: "6.0.0",

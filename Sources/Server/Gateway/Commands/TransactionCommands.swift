@@ -1,7 +1,6 @@
 import DecreeCommands
 import DecreeRESP
 
-/// The commands `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. `TransactionBuilder` queues the commands between `MULTI` and `EXEC`.
 enum TransactionCommands {
     private static let commonCommandFlags: [CommandDescription.Flag] = .noscriptLoadingStale + [.fast, .allowBusy]
 

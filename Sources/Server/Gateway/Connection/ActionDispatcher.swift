@@ -93,8 +93,8 @@ struct ActionDispatcher {
             handler.pipelineOrder.holdBack(query)
             return .started
         }
-        // Some costly reads, such as `LCS`, can't be sent through the log like other reads behind a write. They are sent as a procedure
-        // instead, which the leader runs like a script. That keeps their order without waiting for the writes.
+        // A read that follows a write is normally sent through the log, to keep its order without waiting. Costly reads such as `LCS` can't
+        // be. Send them as a procedure instead, which the leader runs like a script. That keeps the order too.
         if let words, case .command = request, client.tracking == nil, handler.pipelineOrder.hasWriteCommandInFlight {
             let procedure = makeProcedure(ProcedureRequest(arguments: words, keys: request.keys))
             if pipelineOrdering(of: procedure) == .mutation {

@@ -36,7 +36,6 @@ final class AdmissionControl {
     private let workUnitsPerShardMax: Int
     private var loadByShard: [Load] = []
     private var totalLoad = Load()
-    /// How many connections have commands in flight.
     private var activeConnectionCount: Int = 0
 
     /// Divides the node's limit on work in flight among its event loops. Each loop gets at least enough for one connection's full pipeline
@@ -54,8 +53,8 @@ final class AdmissionControl {
     func admitsNextCommand(_ share: ConnectionLoad) -> Bool {
         guard share.workUnitsInFlight > 0 else { return true }
         let (shard, own) = share.shardOfLastCommand.map { (loadByShard[$0], share.loadWithoutKnownShard) } ?? (totalLoad, Load())
-        // A hard limit on the number of commands protects the shard's queues. The fair-share rule below does not bound the total by itself,
-        // since connections that started when there were fewer may still hold more than their share.
+        // Limit the number of commands too, to protect the shard's queues. The fair-share rule below is not enough: a connection's share
+        // shrinks as more connections become active, but the commands that it has already started stay in flight.
         guard shard.commandCount + own.commandCount < workUnitsPerShardMax / 2 * 3 else { return false }
         return shard.workUnits + own.workUnits < workUnitsPerShardMax / 2
             || share.workUnitsInFlight * activeConnectionCount < workUnitsPerShardMax

@@ -1,7 +1,6 @@
 /// Flow control for one client's connection: decides when it starts its next request, reads from its socket, or closes. It does no I/O
 /// itself: `ClientHandler` reports the channel's events to it, and acts on its decisions.
 package struct ClientFlowControl {
-    /// Why the connection does not start its next request.
     package enum PauseReason {
         /// Nothing holds the connection back: it starts its next request as soon as the input has a complete one.
         case awaitingInput
@@ -29,11 +28,11 @@ package struct ClientFlowControl {
     package private(set) var isClosing = false
     /// Whether reading from the socket is suspended for a moment, because every command of the last socket read was answered `-BUSY`.
     private var isThrottled = false
-    /// How many requests were started since the last socket read. If as many were answered `-BUSY`, the client is throttled.
+    /// How many requests were started since the last socket read. If all of them were answered `-BUSY`, the client is throttled.
     private var requestsSinceSocketRead = 0
     private var busyRepliesSinceSocketRead = 0
-    /// The value of `requestsSinceSocketRead` when the handler last began to work through the buffered input. It serves to limit how many
-    /// requests are started in a row before other clients get a turn.
+    /// The value of `requestsSinceSocketRead` when the connection's current turn began. The difference between the two is limited, so that
+    /// other clients get a turn too.
     private var requestCountAtBatchStart = 0
 
     package init(unansweredCommandsMax: Int, pausedInputBytesMax: Int) {
@@ -103,8 +102,8 @@ package struct ClientFlowControl {
         }
     }
 
-    /// Marks the connection as closing if it has no more requests and no replies left. Returns true only the one time that it does so.
-    /// `hasReplies` says that replies are still owed or unsent.
+    /// Marks the connection as closing if it has no requests and no replies left. Returns true if this call has marked it, which happens
+    /// only once. `hasReplies` is whether any reply is still pending or unsent.
     package mutating func beginClosingIfDone(hasReplies: Bool) -> Bool {
         let isOver = hasStoppedTakingRequests || isInputClosed && pauseReason == .awaitingInput
         guard isOver, !hasReplies, !isClosing else { return false }

@@ -13,7 +13,8 @@ package import NIOCore
 ///
 /// Requests are started in the order in which they arrive. Consecutive writes are sent to the shards without waiting for each other, and so
 /// are consecutive reads. A read sees the pipeline's earlier writes and never its later ones. To achieve that, `PipelineOrder` either sends
-/// the read through the log between those writes, or makes it wait for the earlier writes and the later writes wait for it.
+/// the read through the log between those writes, or runs it as a barrier: after the earlier writes are answered, and before the later ones
+/// are sent.
 package final class ClientHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundIn = ByteBuffer
@@ -46,7 +47,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     private let stalledClientTimer = StalledClientTimer()
     /// Set once the socket has accepted the connection's last reply.
     private var lingeringClose: LingeringClose?
-    /// When input last arrived although the connection takes no more requests.
+    /// When input was last received and discarded because the connection had stopped accepting requests.
     private var lastIgnoredInputAt = NIODeadline.distantPast
     /// When replies or pushes were last handed to the channel.
     private var lastOutputAt = NIODeadline.distantPast
@@ -72,8 +73,9 @@ package final class ClientHandler: ChannelDuplexHandler {
     var sender: CommandSender { CommandSender(handler: self) }
     private var areRequestsHeldBack: Bool { replies.requestsHeldUntilReplySequence != nil || reader.isParsingOnWorker || isRelaying }
 
-    /// When the connection last had traffic, for the idle `timeout`. Nil if it is exempt: a subscriber, a client that waits for the node
-    /// (as in `BLPOP`), or an operator's tool, since the backup tool sends nothing while it verifies what it has read.
+    /// When the connection last had traffic, for the idle `timeout` setting. Nil if the timeout does not apply. It does not apply to
+    /// subscribers, nor to clients that wait for the node, as in `BLPOP`. Nor does it apply after a `DECREE` command, since the backup tool
+    /// is silent while it verifies what it has read.
     var idleSince: NIODeadline? {
         guard let client, !client.isSubscriber, !isRelaying, !flowControl.hasStoppedTakingRequests else { return nil }
         guard replies.pendingReplies.isEmpty, replies.output.isEmpty, flowControl.pauseReason == .awaitingInput else { return nil }
@@ -110,7 +112,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         gateway.counters.connectionsOverClientLimit += 1
         closeAfterReplies(withError: Gateway.tooManyClientsError)
         processRequestsAndReplies()
-        // Do not wait until the error is sent: a client that never finishes its TLS handshake would keep the connection meanwhile.
+        // Close without waiting for the error to be sent. Otherwise a client that never finishes its TLS handshake would keep the
+        // connection open.
         closeNow()
     }
 
@@ -126,8 +129,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
-            // Treat a half-close as a disconnect if the client is blocked, as in `BLPOP`: it may be gone, and an element popped for it
-            // would be lost. A lingering connection has waited only for this.
+            // Treat a half-close as a disconnect if the client is blocked, as in `BLPOP`: the client may be gone, and an element popped for
+            // it would be lost. Also close now during a `LingeringClose`, which only waits for the client to stop sending.
             guard waitingRequests.blockedCommand == nil, lingeringClose == nil else {
                 flush()
                 return context.close(promise: nil)
@@ -153,8 +156,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
-        // If no bytes were read, this may be the end of the input, at which NIO forbids a handler to close the channel. So put the
-        // processing off, since it could close the channel.
+        // A read of no bytes may be the end of the input, during which NIO does not allow a handler to close the channel. Processing could
+        // close the channel, so schedule it for later.
         guard exchange(&processingState.isReadingFromSocket, with: false) else { return scheduleProcessing() }
         if flowControl.throttleIfAllRepliesWereBusy() { gateway.scheduler.throttle(self) }
         // If other connections are active too, postpone sending the replies until the event loop has read from them all. That batches the
@@ -301,8 +304,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         opened.send(reader.takeInput())
     }
 
-    /// Why the next request has to wait for this connection's earlier commands or for an overloaded event loop, or nil if it need not. It
-    /// always waits behind a blocked command such as `BLPOP`, because it could be an `AUTH` that changes that command's user.
+    /// The reason to delay the next request because of unanswered commands or an overloaded event loop. Nil if there is no such reason. A
+    /// blocked command such as `BLPOP` always delays the next request, which could be an `AUTH` that changes the client's user.
     private var overloadPauseReason: ClientFlowControl.PauseReason? {
         if areRequestsHeldBack || pipelineOrder.isAtProcedureLimit || waitingRequests.blockedCommand != nil
             || !replies.passesAdmissionControl
@@ -436,8 +439,8 @@ package final class ClientHandler: ChannelDuplexHandler {
             memoryAccount.hasExceededReplyLimit = true
             return storeReply(sequence, answer)
         }
-        // Answer "too large" and not `-BUSY`, which would invite a retry. A reply of this size could fit only if the node had no other
-        // client.
+        // If the reply alone exceeds `replyLimit`, it could fit only while the node has no other client. So answer "too large", and not
+        // `-BUSY`, which would invite a retry.
         guard byteCount <= nodeMemoryTotals.replyLimit.bytesMax else {
             let text = "a reply of \(byteCount) bytes is over the limit of \(nodeMemoryTotals.replyLimit.bytesMax): ask for less"
             return storeReply(sequence, .fromCommandService(.failed(.tooLarge(text))))
@@ -518,7 +521,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     private func beginLingeringClose() {
-        // Skip the lingering close if the client has half-closed, so that it can't cause a TCP reset, or if it was never admitted.
+        // A lingering close prevents a TCP reset caused by late input. It is unnecessary if the client has half-closed, and is also skipped
+        // for a connection that was never admitted.
         guard let context, client != nil, !flowControl.isInputClosed else { return closeNow() }
         let lastInputAt = max(reader.currentRequest.startedAt, lastIgnoredInputAt)
         lingeringClose = LingeringClose(context.channel, lastInputAt: lastInputAt, timeout: gateway.limits.shutdownTimeout)
@@ -538,8 +542,8 @@ package final class ClientHandler: ChannelDuplexHandler {
             else {
                 return
             }
-            // Keep a client that reads no replies only while it is still sending. It counts as sending if the gateway itself stopped
-            // reading its socket, unless memory is still too short for the gateway to resume.
+            // Disconnect a client that neither reads replies nor sends requests. A client whose socket the gateway has stopped reading gets
+            // the benefit of the doubt, and counts as sending, unless lack of memory still prevents that read.
             let isHeldBack = flowControl.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayReadFromSocket
             let isSending = (stalledClientTimer.hasClientSentInput || isSocketReadDeferred) && !isHeldBack
             guard isTaking || isSending else { return disconnectForUnreadReplies(context) }

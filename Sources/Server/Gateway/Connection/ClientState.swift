@@ -29,7 +29,6 @@ final class ClientState {
     /// The size of the client's buffered requests and unsent replies. Amounts that are too small to count against the node's limits are
     /// left at 0.
     var memoryUsage = ClientMemoryUsage()
-    /// The database that the client has chosen with `SELECT`.
     var database = Database.first
     /// The database that the next request applies to. Within `MULTI`, this is the one chosen by the last queued `SELECT`, if there is one.
     var databaseForNextRequest: Database { transaction?.databaseForNextRequest ?? database }
@@ -76,7 +75,6 @@ final class ClientState {
 
     /// The names of the channels and patterns that the client has subscribed to.
     var subscriptions: [SubscriptionKind: Set<[UInt8]>] = [:]
-    /// The client's `CLIENT TRACKING` options. Nil while tracking is off.
     var tracking: ClientTracking.Mode?
 
     /// The last `XREADGROUP` that was run once without blocking to register its consumer with the group, and the time of that run. A
@@ -92,8 +90,8 @@ final class ClientState {
         return (subscriptions[.channel]?.count ?? 0) + (subscriptions[.pattern]?.count ?? 0)
     }
 
-    /// Adds the keys of a `WATCH` once the shards have reported their versions. Does nothing if the watched keys were cleared meanwhile, so
-    /// that `watchGeneration` has changed. A key that is watched already keeps its earlier version.
+    /// Adds the keys of a `WATCH`, with the versions that the shards have reported. `number` is the `watchGeneration` at the time of that
+    /// `WATCH`: if the watched keys were cleared since, nothing is added. A key that is watched already keeps its earlier version.
     func addWatchedKeys(_ keys: [WatchedKey], generation number: Int) {
         guard number == watchGeneration else { return }
         for key in keys where watchedKeys.insert(key.key).inserted { watchedKeyVersions.append(key) }

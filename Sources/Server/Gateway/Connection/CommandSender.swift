@@ -81,8 +81,8 @@ struct CommandSender {
             let group = rest.prefix(PipelineOrder.readsPerLogEntryMax).prefix {
                 service.shardPlacement(of: [first] + $0.query.keys.all) == .oneShard
             }
-            // `group` is empty if the shard boundaries have changed, so that the first read's keys are no longer in one shard. That read is
-            // then sent alone, and fails with the appropriate error.
+            // `group` is empty if the first read's own keys now lie in several shards, because the shard boundaries have changed. Send that
+            // read alone, so that it fails with the appropriate error.
             let reads = Array(group.isEmpty ? rest.prefix(1) : group)
             rest = rest.dropFirst(reads.count)
             let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
@@ -102,8 +102,8 @@ struct CommandSender {
 
     // MARK: Scripts
 
-    /// Starts a script. One that is known to be read-only is answered inline if the connection has nothing else in flight. Any other is
-    /// sent now, or is held back until `PipelineOrder` knows what follows it in the pipeline.
+    /// Starts a script. If it is known to be read-only and nothing else is in flight, it is answered synchronously where possible. Behind
+    /// writes in flight, it is sent immediately. Otherwise it is held back until `PipelineOrder` has seen what follows it.
     func run(_ script: PendingScript) {
         let record = gateway.scripts.runHistory[script.procedure.name]
         script.procedure.notes = gateway.procedureNotesToRequest

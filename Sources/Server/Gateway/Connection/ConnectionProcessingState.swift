@@ -4,7 +4,8 @@ struct ConnectionProcessingState {
     /// Whether the channel is in the middle of a socket read. The connection need not be queued then, since it is processed when the read
     /// completes.
     var isReadingFromSocket: Bool = false
-    /// Whether the connection is starting its buffered requests. It need not be queued then, since it is processed after the last of them.
+    /// Whether the connection is in the loop that starts its buffered requests. Its replies are sent after that loop, so it need not be
+    /// queued with the `ConnectionScheduler`.
     var isDispatchingRequests: Bool = false
     private var isQueuedWithScheduler: Bool = false
 

@@ -13,8 +13,7 @@ struct CurrentRequest {
         admissionWorkUnits = (isInTransaction ? admissionWorkUnits : 0) + AdmissionControl.workUnits(of: arguments, byteCount: byteCount)
     }
 
-    /// Copies the request for the slow log. `isOnlyRequest` says that all earlier requests are answered, so that their copies can be
-    /// discarded.
+    /// Copies the request's arguments for the slow log. Pass true for `discardsEarlierCopies` only if all earlier requests are answered.
     mutating func copyForSlowLog(of arguments: Arguments, discardsEarlierCopies isOnlyRequest: Bool) {
         if isOnlyRequest {
             slowLogArgumentBuffer.removeAll()

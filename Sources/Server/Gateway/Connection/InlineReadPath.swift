@@ -34,8 +34,8 @@ final class InlineReadPath {
     /// The index of the shard that answered the last inline read.
     var shardOfLastRead: Int? { lastLeaseCheck?.shardOrdinal }
 
-    /// Makes the next read check the leader's lease again. One check covers only the reads that had arrived before it. So it is discarded
-    /// before each batch of requests, and before each command that takes the normal path.
+    /// Makes the next read check the leader's lease again. A check is valid only for the reads that arrived before it, so this is called
+    /// before each batch of requests, and before each command that does not take the inline fast path.
     func discardLeaseCheck() { lastLeaseCheck = nil }
 
     /// Answers `GET` by writing the value straight from storage to the output buffer, without an intermediate copy.

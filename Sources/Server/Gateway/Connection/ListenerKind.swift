@@ -3,6 +3,5 @@ package enum ListenerKind: Hashable, Sendable, CaseIterable {
     case client
     /// The port at which the node answers only the commands of a Redis Sentinel.
     case sentinel
-    /// The Unix socket.
     case socket
 }

@@ -5,8 +5,8 @@ import DecreeShardState
 import DequeModule
 
 /// Keeps one connection's pipelined commands in order, with as little waiting between them as possible (docs/internals/pipelines.md). A
-/// shard applies a connection's writes in order, because each names its predecessor. A read or script that stands between writes is sent
-/// through the Paxos log in the same way, so it need not wait for their replies.
+/// shard applies a connection's writes in order, because each write carries the sequence number of the one before it. A read or script
+/// between two writes is sent through the Paxos log like a write, so it need not wait for their replies.
 ///
 /// How a read or a script is best sent depends on what follows it. So it is held back until a write follows, or until the input has no more
 /// requests. This type does no I/O: it is told of commands and answers, and returns instructions for `CommandSender`.
@@ -17,7 +17,7 @@ package struct PipelineOrder {
         case query
         /// A write, or a read or script that is sent through the log to stay in order with the writes around it.
         case mutation
-        /// A script, or a transaction that contains scripts, while the connection has only scripts in flight.
+        /// A script, or a transaction that contains scripts, on a connection that has nothing but scripts in flight.
         case procedure
         /// A write to several shards, without scripts. Consecutive ones are handed to the router as one batch.
         case crossShardWrite
@@ -40,8 +40,8 @@ package struct PipelineOrder {
         case publish(Publication, sequence: Int)
     }
 
-    /// The most consecutive reads that share one log entry. If a pipeline ends with more reads than this, they bypass the log instead, and
-    /// wait for the replies to the writes before them.
+    /// The most consecutive reads that are sent in one log entry. If more reads than this follow the pipeline's last write, they are not
+    /// sent through the log: they wait until the writes are answered, and then run as ordinary reads.
     static let readsPerLogEntryMax: Int = 8
     /// Limits the estimated total size of the replies to the reads and scripts that one connection sends through the log. The limit is
     /// needed because every replica computes those replies, and keeps them in memory while it applies a batch of entries.
@@ -49,8 +49,8 @@ package struct PipelineOrder {
     /// How many scripts one connection may have in flight. A leader runs scripts one at a time, so more would keep other clients' scripts
     /// waiting for too long.
     private static let proceduresInFlightMax: Int = 96
-    /// A read command that this connection has not used lately may go through the log only while `loggedReadCredits` is at most this value.
-    /// That keeps it from spending credits that another command earned: small `GET` replies say nothing about `LRANGE` replies.
+    /// The most `loggedReadCredits` at which a read command that this connection has not used lately may still be sent through the log.
+    /// More credits than this were earned by other commands, and small `GET` replies say nothing about the size of `LRANGE` replies.
     private static let creditsMaxForUnseenCommand = 12
 
     private(set) var orderingOfCommandsInFlight: OrderingClass = .query
@@ -66,9 +66,9 @@ package struct PipelineOrder {
     /// The estimated size of a reply to a read or a script. It starts at 256 KiB, so that `loggedReplyBytesMax` lets a new connection
     /// send about 32 reads or scripts between its writes.
     var readReplySizeEstimate = ReplySizeEstimate(valueBytesMax: 256 << 10)
-    /// How many more reads the connection may send through the log, if this node stores no copy of the shard. The leader then sends their
-    /// replies over the link that also carries the results of all writes, where large replies would delay those. So small replies earn
-    /// credits, and a large one cancels them all.
+    /// How many more reads the connection may send through the log. It applies only if this node has no copy of the shard. The replies then
+    /// come from the leader over the network, where large ones would delay the results of all writes. So small replies add credits, and a
+    /// large reply removes them all.
     private var loggedReadCredits: Int = 1
     /// A bitmap of the read commands (`GET`, `LRANGE`, …) that the connection has used since its last large reply. A command's bit is
     /// `statisticsIndex % 64`.
@@ -91,7 +91,8 @@ package struct PipelineOrder {
 
     var isAtProcedureLimit: Bool { inFlightProcedureCount >= Self.proceduresInFlightMax }
 
-    /// Whether the connection has writes in flight, or has only unsent scripts, which can still be sent in order with writes.
+    /// Whether a write can start now and stay in order with the unanswered commands. That is so if they all go through the log, or are all
+    /// scripts that have not been sent yet.
     private var canPipelineWrite: Bool {
         inFlightCommandCount > 0
             && (orderingOfCommandsInFlight == .mutation
@@ -106,8 +107,8 @@ package struct PipelineOrder {
                 < Self.loggedReplyBytesMax
     }
 
-    /// Whether an actual write is in flight, and not only reads and scripts that were sent through the log. A new read goes through the log
-    /// only behind an actual write. Otherwise each read on a busy connection would follow the previous one into the log, for ever.
+    /// Whether a real write is in flight, as opposed to a read or script that was sent through the log. Only a real write makes a new read
+    /// go through the log. Otherwise, on a busy connection, each logged read would force the next read into the log, forever.
     var hasWriteCommandInFlight: Bool {
         orderingOfCommandsInFlight == .mutation
             && inFlightCommandCount > heldReads.count + inFlightLoggedReadCount + inFlightProcedureCount
@@ -163,8 +164,8 @@ package struct PipelineOrder {
         if let reply { script.state = .answeredAsReadOnly(reply) } else { requeueReadOnlyScriptsForLog() }
     }
 
-    /// Queues all scripts that were sent as reads to be sent again through the log, where they stay in order with a script that writes.
-    /// Running them twice is safe: the first attempt wrote nothing, and its answer is ignored.
+    /// Takes the scripts that were sent as reads, and queues them to be resent through the log. This keeps them in order with a script that
+    /// writes. Running them twice is safe: their first attempts wrote nothing, and those answers are ignored.
     private mutating func requeueReadOnlyScriptsForLog() {
         while let script = scriptsSentAsReads.popLast() {
             script.state = .needsLogEntry
@@ -240,8 +241,8 @@ package struct PipelineOrder {
         return .tryScriptAsReadOnly(script)
     }
 
-    /// Returns the next instruction for the held-back scripts and reads that precede a new write, or nil if none is left. They all have to
-    /// be sent before that write.
+    /// Returns the next instruction to send held-back scripts or reads, or nil if none are left. It is called before a new write, because
+    /// they all have to be sent ahead of that write.
     mutating func takeInstructionBeforeWrite() -> SenderInstruction? {
         if let step = takeNextScriptInstruction() { return step }
         guard !heldReads.isEmpty else { return nil }

@@ -32,7 +32,6 @@ final class RequestReader {
         }
     }
 
-    /// Drops the buffered input, and frees its memory.
     func discardInput() { input = ByteBuffer() }
 
     func takeInput() -> ByteBuffer { exchange(&input, with: ByteBuffer()) }

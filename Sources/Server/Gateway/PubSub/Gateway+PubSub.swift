@@ -6,7 +6,6 @@ package import DecreeShardState
 import NIOCore
 import Synchronization
 
-/// The gateway's Pub/Sub commands: subscribing, unsubscribing and publishing.
 extension Gateway {
     /// What a client asks for with `SUBSCRIBE`, `UNSUBSCRIBE` and their relatives.
     enum SubscriptionChange {

@@ -12,8 +12,8 @@ struct PatternIndex {
         withPrefixOrSuffixIndex(pattern) { index, _, start in index.remove(pattern, literalPrefix: start) }
     }
 
-    /// Calls `body` with the prefix index or the suffix index, the compiled pattern, and the pattern's key in that index. The key is the
-    /// pattern's literal prefix or suffix, whichever is longer, since a longer key matches fewer channels.
+    /// Chooses whether to index the pattern by its literal prefix or its literal suffix. The longer one is used, since it matches fewer
+    /// channels. Calls `body` with the chosen index, the compiled pattern, and that prefix or (reversed) suffix.
     private mutating func withPrefixOrSuffixIndex(_ pattern: Bytes, _ body: (inout PatternsByPrefix, Glob, Bytes) -> Void) {
         let glob = Glob(pattern)
         let prefix = glob.literalPrefix

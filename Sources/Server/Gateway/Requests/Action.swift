@@ -16,8 +16,8 @@ struct ProcedureRequest {
 
 /// What the gateway has to do for a request. Large cases are boxed, so that an action is cheap to copy.
 enum Action {
-    /// A read. The shard can refuse some costly reads, which the leader then runs like a script. `procedureFallback` keeps their arguments
-    /// for that.
+    /// A read. If the shard refuses it as too costly, it is resent for the leader to run like a script. `procedureFallback` holds the
+    /// arguments for that case.
     indirect case query(ServiceRequest, ReplyForm, procedureFallback: CopiedArguments? = nil)
     indirect case mutation(Mutation, ReplyForm)
     indirect case blockingCommand(BlockingRequest)
@@ -39,9 +39,7 @@ enum Action {
     case deferredReply(DeferredReply, closesConnection: Bool)
     /// A reply that is given only once the client's earlier writes are answered, as for `WAIT`.
     case replyAfterEarlierWrites(Reply)
-    /// Sends the reply, then closes the connection.
     case replyAndClose(Reply)
-    /// Closes the connection without an answer.
     case closeWithoutReply
 
     init(_ command: Command, _ form: ReplyForm) {
@@ -85,7 +83,7 @@ enum Action {
         }
     }
 
-    /// Whether the request has to wait while the node does not know the cluster's users.
+    /// Whether the request has to wait until the node has loaded the cluster's ACL users.
     var needsClusterUsers: Bool {
         switch self {
         case .changeSubscriptions, .administration(.makeSnapshot), .administration(.readSnapshot), .administration(.readLog): true

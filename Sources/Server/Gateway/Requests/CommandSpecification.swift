@@ -31,9 +31,9 @@ final class CommandSpecification: Sendable {
     /// The gateway's own implementation of the command. Nil for a command on keys (see `dataCommand`), and for one that only groups
     /// subcommands.
     let handler: Handler<Action>?
-    /// Returns what `EXEC` does for this command within a transaction. It is called when the command is queued, and again at `EXEC`. If it
-    /// is nil or returns nil, `handler` runs after the commit instead, and the client's later requests have to wait for that. Commands that
-    /// applications often pipeline in transactions define it, to avoid that wait.
+    /// An optional function that returns what `EXEC` does for this command. It is called when the command is queued, and again at `EXEC`.
+    /// Without a step from this function, `handler` runs after the commit, and the client's later requests have to wait until then. So
+    /// commands that applications often pipeline in transactions define it.
     let makeTransactionStep: Handler<QueuedTransaction.ExecStep?>?
     let traits: Traits
     /// How the command is carried out when a script calls it. Nil if scripts can't call it.

@@ -1,7 +1,6 @@
 import DecreeCommands
 import DecreeRESP
 
-/// Every command that the gateway answers.
 enum CommandTable {
     static let all: [CommandSpecification] = [
         ConnectionCommands.all, dataCommands, containerCommands, TransactionCommands.all, PubSubCommands.all, ScriptCommands.all,

@@ -18,8 +18,8 @@ final class PendingScript {
     }
 
     var state: State = .needsLogEntry
-    /// Whether this is a single script or function that has never run. It is then sent with its source, since the replica that runs it may
-    /// not have that yet.
+    /// Whether this is a single script or function that has never run. It is then sent with its source, which the replica that runs it may
+    /// not have cached yet.
     var hasNeverRunBefore = false
     var runsAcrossShards = false
     var procedure: Procedure
@@ -34,9 +34,9 @@ final class PendingScript {
         self.stepsAfterCommit = stepsAfterCommit
     }
 
-    /// Returns one step for each request of a transaction, from which the reply to `EXEC` is built. A step is either the leader's reply and
-    /// published messages, or a request that the gateway still has to run. Returns nil if the gateway has none to run, or if the leader's
-    /// reply does not have one item for each request.
+    /// Splits the leader's reply to a transaction into one step for each queued request, from which the reply to `EXEC` is built. A step is
+    /// either a result from the leader, or a request that the gateway still has to run. Returns nil if the leader has run all requests, or
+    /// if its reply has the wrong number of items.
     func transactionSteps(of answer: ProcedureReply) -> [QueuedTransaction.ExecStep]? {
         guard let stepsAfterCommit, let items = EncodedReplies.items(of: answer.reply), items.count == stepsAfterCommit.count else {
             return nil

@@ -4,9 +4,10 @@ import Synchronization
 
 /// Decides whether `ROLE` and `INFO` tell a client that this node is a primary or a replica.
 ///
-/// Every node accepts writes, and normally calls itself a primary. But StackExchange.Redis writes to any node that says so, and other
-/// libraries refuse to use such a node as a replica. So once a client machine asks a Sentinel port for replicas, all nodes but its assigned
-/// primary tell it that they are replicas. This lasts as long as a *replica-role lease*, which the open Sentinel connection renews.
+/// Every node accepts writes, and normally calls itself a primary. But StackExchange.Redis writes to every node that calls itself a
+/// primary, and other libraries refuse to use such a node as a replica. So once a client machine asks a Sentinel port for replicas, all
+/// nodes but its assigned primary tell it that they are replicas. This lasts as long as a *replica-role lease*, which the open Sentinel
+/// connection renews.
 ///
 /// The lease's key (its *audience*) is the machine's address. StackExchange.Redis gets a separate key, because it never writes to a
 /// replica, and so must not be affected by another library on the same machine.
@@ -77,8 +78,8 @@ struct ClientRoleReporter {
         isStackExchange ? clientHost + "/SE.Redis" : clientHost
     }
 
-    /// The address of the client's primary, if this node is to tell the client that it is a replica of that one. Nil if it calls itself the
-    /// primary.
+    /// The address of the primary that this node claims to replicate, in its replies to this client. Nil if this node tells the client that
+    /// it is a primary itself.
     private var reportedPrimaryAddress: Address? {
         let audience = replicaRoleLeaseKey(forStackExchangeRedis: client.usesStackExchangeRedis)
         guard client.listenerKind == .client, gateway.shared.sentinel.withLock({ $0.clientHostLeaseExpiries[audience] != nil }),

@@ -22,8 +22,8 @@ struct NodeHealth {
     /// How long this node keeps serving clients while a peer reaches more shards than it does. The delay avoids needless failovers, since
     /// nodes notice at different times that a shard is down or back.
     private static let shardLossFailoverDelay: TimeAmount = .seconds(4)
-    /// A peer that was still reachable this shortly before this node lost the majority is assumed to be alive, on the other side of a
-    /// network partition.
+    /// When this node loses the majority, the peers that it reached within this time before the loss are assumed to be alive, on the other
+    /// side of a network partition.
     private static let partitionDetectionWindow: TimeAmount = .seconds(2)
     private static let primaryGuessRotationInterval: TimeAmount = .seconds(2)
 
@@ -67,8 +67,8 @@ struct NodeHealth {
             seen.reachesMajority && (isInformed || isConnectedToMajority) ? 0 : consecutiveSamplesWithoutMajority.map { $0 + 1 }
         majorityLostAt = isConnectedToMajority ? nil : majorityLostAt ?? now
         startedAt = startedAt ?? now
-        // Count unreachable shards against this node only if a healthy peer reaches more of them. If a shard is down for all nodes, moving
-        // clients would not help.
+        // This node is worse off only if a healthy peer reaches more shards than it does. If a shard is down for all nodes, moving clients
+        // to another node would not help.
         reachesFewerShardsThanPeerSince =
             current.contains { $0.canReporterServeClients && $0.unreachableShardCount < seen.unreachableShardCount }
             ? reachesFewerShardsThanPeerSince ?? now : nil
@@ -107,8 +107,9 @@ struct NodeHealth {
         }
     }
 
-    /// Guesses which nodes clients should try while this node reaches no majority, best guess first. A working majority can only be among
-    /// the unreachable peers. If there are more of those than a majority needs, some may be dead, so the guess changes every few seconds.
+    /// Guesses which nodes clients should try while this node reaches no majority, best guess first. The candidates are the peers that it
+    /// can't reach, since only they can form a majority. If there are more candidates than a majority needs, some may be dead, so the guess
+    /// changes every few seconds.
     private func guessMajorityNodes(_ seen: ReachabilitySample, now: NIODeadline) -> [NodeDescription] {
         guard let lostAt = majorityLostAt else { return [] }
         let majority = seen.cluster.nodes.count / 2 + 1
@@ -120,8 +121,8 @@ struct NodeHealth {
         let candidates = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
         let round = Int((now - lostAt).nanoseconds / Self.primaryGuessRotationInterval.nanoseconds)
         guard candidates.count > majority, round > 0 else { return candidates }
-        // After the first rotation interval, return a single candidate, a different one in each interval. That also moves clients away from
-        // their assigned primary, which they have tried by now and which may be dead.
+        // After the first rotation interval, return a single candidate, a different one in each interval. Clients are then also sent away
+        // from their assigned primary, which they have tried by now and which may be dead.
         return [candidates[round % (candidates.count - majority + 1)]]
     }
 }

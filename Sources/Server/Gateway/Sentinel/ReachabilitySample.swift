@@ -4,7 +4,6 @@ package import NIOCore
 
 /// One periodic sample of which peers and shards this node can reach. It is the input of `NodeHealth`.
 package struct ReachabilitySample: Sendable {
-    /// How often a node samples which peers and shards it can reach.
     package static let samplingInterval: TimeAmount = .milliseconds(100)
     /// A peer that is silent for longer counts as unreachable. Peers send something twice a second, so this takes two missed messages.
     package static let peerSilenceTimeout: TimeAmount = .milliseconds(1100)

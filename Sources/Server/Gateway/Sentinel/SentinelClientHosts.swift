@@ -2,15 +2,15 @@ import DecreeInvariants
 import DecreePaxos
 import NIOCore
 
-/// The node that all Sentinels name as the primary to the clients on one machine (a client *host*). Nodes agree on it by broadcast, without
-/// consensus: every node serves all keys, so a short disagreement costs only a reconnection.
+/// The assignment of a primary node to one client machine (a client *host*). Every node, acting as a Sentinel, names this primary to that
+/// machine. Assignments spread by broadcast, without consensus: every node serves all keys, so a short disagreement costs only a
+/// reconnection.
 struct PrimaryAssignment: Hashable, Sendable {
     let primaryNode: NodeID
     /// The node that the client host first asked for a primary. It is assumed to be the nearest one, and is the preferred primary.
     let preferredNode: NodeID
     /// How many times the client host's primary has changed.
     let epoch: UInt32
-    /// When the assignment was made, in microseconds since 1970.
     let assignedAtUnixMicroseconds: UInt64
 
     /// Whether this assignment wins over a conflicting one for the same client host. The higher `epoch` wins. With equal epochs the older
@@ -30,8 +30,8 @@ struct SentinelClientHosts {
         var primaryAssignment: PrimaryAssignment?
         var primaryAssignedAt: NIODeadline = .distantPast
         var lastAskedForPrimaryAt: NIODeadline = .distantPast
-        /// Sentinel replies to this client host are delayed until this time, so that the other nodes learn its new primary or roles first,
-        /// and answer alike.
+        /// The time until which Sentinel replies to this client machine are delayed. The delay lets the other nodes learn the machine's new
+        /// primary or roles, so that they all give the same answer.
         var repliesDelayedUntil: NIODeadline = .distantPast
     }
 
@@ -41,8 +41,8 @@ struct SentinelClientHosts {
 
     subscript(host: String) -> PrimaryAssignment? { entriesByHost[host]?.primaryAssignment }
 
-    /// Updates the entry of a client host, and creates it if needed. If the table is full, it first evicts an eighth of the entries: those
-    /// whose hosts have gone longest without asking for a primary.
+    /// Updates the entry of a client machine, and creates it if needed. If `entriesByHost` is full, it first evicts the eighth of the
+    /// machines that have gone longest without asking for a primary.
     mutating func updateEntry(_ host: String, _ body: (inout Entry) -> Void) {
         if entriesByHost.count >= Self.hostCountMax, entriesByHost[host] == nil {
             let ordered: [(key: String, value: Entry)] = entriesByHost.sorted {

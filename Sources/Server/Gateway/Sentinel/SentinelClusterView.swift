@@ -15,8 +15,8 @@ struct SentinelClusterView: Hashable, Sendable {
     /// Whether this process has just started, and so may not know yet which primaries the client hosts were assigned.
     let isOwnNodeStarting: Bool
     let isOwnNodeStopping: Bool
-    /// The nodes to send clients to when this node knows of no healthy one: those most likely to be in a majority beyond a network
-    /// partition, best guess first. Empty at all other times.
+    /// The nodes that are most likely to form a majority on the other side of a network partition, best guess first. Clients are sent to
+    /// them while this node knows of no healthy node. Empty at all other times.
     let likelyMajorityNodes: [NodeDescription]
 
     var canOwnNodeServeClients: Bool { servingNodes.contains(ownNode.id) }

@@ -17,8 +17,8 @@ package struct SentinelEmulation {
     package var hasPeerWithUnreachableShards: Bool { gateway.shared.sentinel.withLock { $0.health.hasPeerWithUnreachableShards } }
 
     /// Updates the Sentinel state with a new sample of the peers and shards that this node can reach. Every few seconds, it also renews the
-    /// leases by which open Sentinel connections keep their machine's primary and reported roles. One event loop calls it periodically, on
-    /// behalf of all loops.
+    /// leases of client machines that have a Sentinel connection open (see `clientHostLeaseExpiries`). One event loop calls it
+    /// periodically, on behalf of all loops.
     package func handleReachabilitySample(_ seen: ReachabilitySample) {
         guard updateState({ $0.recordSampleReturningRenewalDue(seen) }) else { return }
         gateway.onEveryLoop { gateway in
@@ -55,8 +55,8 @@ package struct SentinelEmulation {
         }
     }
 
-    /// Runs `body` once this node has finished starting, which `NodeHealth` limits to a few seconds. Before that, it may not know which
-    /// primaries the other nodes have assigned to clients.
+    /// Runs `body` once this node has finished starting, which takes at most a few seconds (see `NodeHealth`). Until then, the node may not
+    /// know which primaries the other nodes have assigned to clients.
     func whenNodeHasStarted(_ body: @escaping () -> Void) {
         guard gateway.options.sentinel?.isOwnNodeStarting == true else { return body() }
         gateway.eventLoop.assumeIsolated().scheduleTask(in: SentinelState.peerPropagationDelay) { whenNodeHasStarted(body) }

@@ -31,8 +31,8 @@ struct SentinelEvents: Sendable {
         return events.flatMap { messages(of: $0, for: client) }
     }
 
-    /// Returns the nodes that the client may still take for its primary, and should leave. Each is announced as the old address in a
-    /// `+switch-master` event.
+    /// Returns the nodes that the client may still be using as its primary, although they no longer are. Each is announced as the old
+    /// address in a `+switch-master` event.
     private func outdatedPrimaries(for client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
         // Announce nothing if this node has lost the majority and can't reach the client's primary. That primary may be working on the
         // other side of a partition. If it does fail, the nodes of the majority announce that.

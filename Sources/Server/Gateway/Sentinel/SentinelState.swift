@@ -37,8 +37,9 @@ struct SentinelState {
     var needsFullStateBroadcast: Bool = false
     private(set) var view: SentinelClusterView?
     private(set) var clientHosts = SentinelClientHosts()
-    /// When each lease of a client host expires. There are two kinds. The key `HOST/stays` pins a host to its current primary after a
-    /// failover. Any other key makes all nodes but the host's primary tell it that they are replicas (see `ClientRoleReporter`).
+    /// The expiry time of each lease that a client machine holds, by the lease's key. A lease with the key `HOST/stays` keeps the machine
+    /// on its current primary after a failover. A lease with any other key makes all nodes except the machine's primary present themselves
+    /// to it as replicas (see `ClientRoleReporter`).
     private(set) var clientHostLeaseExpiries: [String: NIODeadline] = [:]
     private(set) var health = NodeHealth()
     private var needsHealthReportBroadcast: Bool = false
@@ -53,8 +54,8 @@ struct SentinelState {
         let formerReport = health.ownReport
         let next = health.updateClusterView(after: seen, now: now)
         if !next.reachablePeers.isSubset(of: view?.reachablePeers ?? []) { needsFullStateBroadcast = true }
-        // When a broken link between two nodes is first detected, broadcast the whole state. From now on this node forwards updates around
-        // that link, but earlier ones may have been lost on it.
+        // When a broken link between two other nodes is first detected, broadcast the whole state. This node forwards future updates
+        // between those nodes, but they may have missed earlier ones.
         if !exchange(&lastSampleSawBrokenLink, with: health.seesBrokenLinkBetweenNodes), lastSampleSawBrokenLink {
             needsFullStateBroadcast = true
         }
@@ -63,8 +64,8 @@ struct SentinelState {
         view = next
         let isDue = now >= nextHealthReportAt
         if isDue { nextHealthReportAt = now + Self.healthReportInterval }
-        // Without a majority, let no lease of a client host expire, because renewals from other nodes can't arrive. On expiry, this node
-        // would wrongly tell that host that it is a primary instead of a replica.
+        // Extend all leases while this node has no majority, because renewals from other nodes can't reach it. If a client machine's lease
+        // expired, this node would wrongly present itself to that machine as a primary instead of a replica.
         if !next.canReassignPrimaries {
             clientHostLeaseExpiries = clientHostLeaseExpiries.mapValues { _ in now + Self.clientHostLeaseDuration }
         } else if isDue {
@@ -81,7 +82,7 @@ struct SentinelState {
     }
 
     mutating func handlePeerMessage(_ message: SentinelMessage) {
-        // If the peer's health report is new, send this node's own report again. The peer may have discarded that one while the two were
+        // If the peer's health report has changed, resend this node's own report, which the peer may have discarded while the two were
         // disconnected.
         if let report = message.healthReport, health.recordReportIfChanged(report) { needsHealthReportBroadcast = true }
         let passesOn = health.seesBrokenLinkBetweenNodes
@@ -101,8 +102,8 @@ struct SentinelState {
         for audience in message.renewedLeaseKeys { renewLeaseLocally(key: audience) }
     }
 
-    /// Handles a client host's request for its primary, and assigns one if it has none. If `mayReturn` is true, a host that has failed over
-    /// is moved back to its preferred node, the one that it asked first. That requires that it has lately asked no other node, and has not
+    /// Handles a client machine's request for its primary, and assigns one if it has none. With `mayFailBack`, a machine that has failed
+    /// over is moved back to its preferred node, the one that it asked first. It is not moved if it has recently asked another node, or has
     /// subscribed to Sentinel events.
     mutating func handlePrimaryLookup(from host: String, mayFailBack mayReturn: Bool) {
         if clientHosts.entriesByHost[host] == nil { pendingNotifications.messageToPeers.clientHostPrimaries.append((host, nil)) }

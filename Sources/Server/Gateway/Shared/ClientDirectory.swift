@@ -9,9 +9,9 @@ enum ClientPush {
     /// A message for a set of clients, by their ids. Each event loop that gets it delivers it to those clients that are connected to that
     /// loop.
     case message(Reply, to: Set<UInt64>)
-    /// Tells a tracking client to drop these keys from its cache, or all keys if they are nil.
+    /// Tells a `CLIENT TRACKING` client to drop these keys from its cache. A nil list means all keys.
     case invalidation([[UInt8]]?, to: UInt64, isRedirected: Bool)
-    /// Tells a tracking client that the client to which it redirects its invalidations has disconnected.
+    /// Tells a `CLIENT TRACKING … REDIRECT` client that the client which receives its invalidations has disconnected.
     case trackingRedirectBroken(UInt64, to: UInt64)
     /// Disconnects a subscriber, because a message for it from another node was lost.
     case disconnectAfterLostMessage(to: UInt64)
@@ -25,7 +25,6 @@ enum ClientPush {
 struct ClientDirectory {
     var subscriptions = Subscriptions()
     var tracking = ClientTracking()
-    /// The ids of the clients that have sent `MONITOR`.
     var monitorClientIDs: Set<UInt64> = []
     private var eventLoopByClient: [UInt64: Int] = [:]
     /// The clients that have connected beyond `maxclients`.
@@ -40,8 +39,9 @@ struct ClientDirectory {
 
     func contains(_ client: UInt64) -> Bool { eventLoopByClient[client] != nil }
 
-    /// Registers a client on this event loop, and returns its new id. Beyond `clientsMax`, the client gets a reserved connection. If all of
-    /// those are in use, the oldest that has sent no `DECREE` command is closed. Returns nil if there is no such connection.
+    /// Registers a client of the event loop `loop`, and returns its new id. A client beyond `clientsMax` gets one of the connections that
+    /// are reserved for operators. If those are all in use, it replaces the oldest that has sent no `DECREE` command. Returns nil if none
+    /// can be replaced.
     mutating func addClient(on loop: Int, clientsMax: Int, reservedMax: Int) -> (id: UInt64, isReserved: Bool)? {
         let isReserved = eventLoopByClient.count - reservedClientIDs.count >= clientsMax
         if isReserved, reservedClientIDs.count >= reservedMax {
@@ -99,15 +99,14 @@ struct ClientDirectory {
     }
 
     mutating func send(_ message: Reply, to clients: Set<UInt64>) {
-        // If there are at least as many receivers as event loops, simply queue the message for every loop. Nearly every loop has a receiver
-        // then, and checking each one would hold the lock for too long.
+        // With at least as many receivers as event loops, queue the message for every loop. Nearly every loop then has a receiver anyway,
+        // and looking up each receiver's loop would hold the lock for too long.
         for loop in 0..<pushQueuesByLoop.count
         where clients.count >= pushQueuesByLoop.count || clients.contains(where: { eventLoopByClient[$0] == loop }) {
             enqueue(.message(message, to: clients), byteCount: message.byteCount, on: loop)
         }
     }
 
-    /// Sends invalidations to the clients that track these keys.
     mutating func invalidate(_ keys: [[UInt8]], changedBy writer: UInt64? = nil) {
         for (client, keys) in tracking.takeInvalidations(keys, changedBy: writer) { invalidate(keys, for: client) }
     }

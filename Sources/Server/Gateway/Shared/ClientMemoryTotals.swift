@@ -3,7 +3,7 @@ import Synchronization
 /// The total memory that a node uses to buffer the requests and replies of all its clients, in bytes. A client's buffers count only above a
 /// small size.
 final class ClientMemoryTotals: Sendable {
-    /// The limit on replies that clients have not read yet, together with the estimated replies to commands in flight.
+    /// The memory limit for replies. It counts the replies that clients have not read yet, and the estimated replies to commands in flight.
     let replyLimit: NodeWideMemoryLimit
     /// The limit on requests that have been received, but can't be started yet.
     let requestLimit: NodeWideMemoryLimit
@@ -20,16 +20,16 @@ final class ClientMemoryTotals: Sendable {
     var incompleteRequestBytes: Int { incompleteRequestByteTotal.load(ordering: .relaxed) }
     var unsentReplyBytes: Int { unsentReplyByteTotal.load(ordering: .relaxed) }
 
-    /// Whether another reply of `byteCount` bytes can be buffered for a client that already has `own` bytes buffered. Once two thirds of
-    /// the node's limit are used, that is allowed only within the client's equal share of the limit.
+    /// Whether there is memory for another reply of `byteCount` bytes, for a client that already has `clientBufferedBytes` buffered. Above
+    /// two thirds of the node's limit, a client gets no more than the limit divided by the number of clients.
     func hasCapacityForReply(of byteCount: Int, clientBufferedBytes own: Int, clientCount clients: Int) -> Bool {
         let bytes = unsentReplyBytes + byteCount
         return bytes <= replyLimit.bytesMax
             || bytes <= totalUnsentReplyBytesMax && own + byteCount <= totalUnsentReplyBytesMax / max(clients, 1)
     }
 
-    /// Updates the totals when a client's usage changes from `earlier` to `held`. Returns true if that has freed enough memory to wake the
-    /// clients that wait for it.
+    /// Replaces one client's `earlier` usage in the totals with its current usage, `held`. Returns true if that has freed enough memory to
+    /// wake the clients that are waiting for memory.
     func updateAndCheckIfFreed(_ held: ClientMemoryUsage, replacing earlier: ClientMemoryUsage) -> Bool {
         incompleteRequestByteTotal.add(held.incompleteRequestBytes - earlier.incompleteRequestBytes, ordering: .relaxed)
         unsentReplyByteTotal.add(held.unsentReplyBytes - earlier.unsentReplyBytes, ordering: .relaxed)

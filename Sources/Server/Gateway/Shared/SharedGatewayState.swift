@@ -32,7 +32,7 @@ package final class SharedGatewayState: Sendable {
     let gateways: PerLoop<Gateway>
     let options: Mutex<RuntimeOptions>
     let clients: Mutex<ClientDirectory>
-    /// The number of clients in `clients`, kept here so that it can be read without that lock.
+    /// The number of entries in `clients`, duplicated here so that it can be read without locking `clients`.
     let clientCount = Atomic(0)
     /// The number of unanswered scripts of this node's clients.
     let inFlightScriptCount = Atomic(0)

@@ -45,14 +45,12 @@ package struct CommandLatencyMetrics: Hashable, Sendable {
         histogramIndex(of: kind, shard) < histograms.count ? histograms[histogramIndex(of: kind, shard)] : DurationHistogram()
     }
 
-    /// The combined histogram of all reads, writes and scripts.
     package var readWriteAndScriptHistogram: DurationHistogram {
         histograms.indices.reduce(into: DurationHistogram()) { sum, index in
             if index % CommandLatencyClass.allCases.count != CommandLatencyClass.other.rawValue { sum.add(histograms[index]) }
         }
     }
 
-    /// Returns the combined histogram of the reads, writes and scripts of one shard.
     package func readWriteAndScriptHistogram(shard: Int) -> DurationHistogram {
         [CommandLatencyClass.read, .write, .script].reduce(into: DurationHistogram()) { $0.add(histogram($1, shard: shard)) }
     }

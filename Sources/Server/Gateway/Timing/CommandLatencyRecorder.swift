@@ -50,15 +50,15 @@ final class CommandLatencyRecorder {
     /// new reading.
     func discardCachedClockReading() { cachedClockReading = nil }
 
-    /// Records the latency of a command whose reply is ready. `isBatchScheduled` says that a flush of replies will run before the event
-    /// loop sleeps. One clock reading is then reused for all replies until that flush.
+    /// Records the latency of a command whose reply is ready. With `mayReuseClockReading`, one clock reading serves all replies until the
+    /// next flush. Pass true only if that flush will run before the event loop sleeps.
     func recordCompletedCommand(_ command: CommandInFlight, _ client: ClientState?, mayReuseClockReading isBatchScheduled: Bool) {
         let now = isBatchScheduled ? cachedClockReading ?? eventLoop.now : eventLoop.now
         if isBatchScheduled { cachedClockReading = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
         latencyMetrics.add(nanoseconds: nanoseconds, command.kind, shard: command.shardIndex)
         commandStatistics.recordCall(latencyNanoseconds: nanoseconds, commandIndex: command.statisticsIndex)
-        // Leave blocking commands such as `BLPOP`, whose cost is 0, out of `LATENCY`, because their clients have asked to wait.
+        // Leave blocking commands such as `BLPOP` out of `LATENCY`, because their clients have asked to wait. Only they have 0 work units.
         if command.admissionWorkUnits > 0 { recordLatencyEventIfSlow(nanoseconds) }
         if slowLogSettings.isSlow(nanoseconds: nanoseconds), let client, let request = command.requestCopyForSlowLog {
             addToSlowLog(request.arguments, nanoseconds, client)

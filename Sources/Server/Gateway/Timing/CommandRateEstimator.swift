@@ -18,8 +18,8 @@ struct CommandRateEstimator {
         commandsInCurrentWindow += 1
     }
 
-    /// Returns the estimated number of commands in the second before `now`. The count of a one-second window is weighted by how much of
-    /// that window overlaps this second.
+    /// Returns the estimated number of commands in the second before `now`. Commands are counted in fixed one-second windows, and each
+    /// window contributes in proportion to its overlap with that second.
     func commandsPerSecond(at now: NIODeadline) -> Int {
         let age = Double((now - windowStart).nanoseconds) / Double(Self.windowDuration.nanoseconds)
         return age < 1

@@ -4,7 +4,6 @@ import DecreeScripting
 import DecreeShardState
 import Synchronization
 
-/// The `MONITOR` command, which streams each command that this node receives to the monitoring clients.
 extension Gateway {
     func startMonitoring(_ client: ClientState) {
         // Ignore a client that has left: `MONITOR` inside a transaction may get here after its connection has closed.

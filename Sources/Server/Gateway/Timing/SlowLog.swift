@@ -1,11 +1,9 @@
 import DecreeRESP
 import DequeModule
 
-/// The most recent slow commands, for `SLOWLOG`.
 struct SlowLog {
     struct Entry {
         let id: Int64
-        /// When the command was logged, in seconds since 1970.
         let loggedAtUnixSeconds: Int64
         let durationMicroseconds: Int64
         let arguments: [[UInt8]]
@@ -69,7 +67,7 @@ struct SlowLog {
         case ("config", "set"): shown = 3
         case ("sentinel", "set"), ("sentinel", "config"): shown = 3
         case ("migrate", _): shown = arguments.indices.first { ["auth", "auth2"].contains(word($0)) }.map { $0 + 1 } ?? arguments.count
-        // These commands have another command as their arguments.
+        // `ACL DRYRUN` and the commands below take another command as their arguments, so redact that command's secrets too.
         case ("acl", "dryrun"): return arguments.prefix(3) + withoutSecrets(Array(arguments.dropFirst(3)))
         case ("command", "getkeys"), ("command", "getkeysandflags"):
             return arguments.prefix(2) + withoutSecrets(Array(arguments.dropFirst(2)))

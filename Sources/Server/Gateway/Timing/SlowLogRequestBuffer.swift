@@ -11,7 +11,6 @@ final class SlowLogRequestBuffer {
 
     /// The copied arguments. Each is stored as its original length in four bytes, followed by up to `keptBytesPerArgumentMax` of its bytes.
     private var bytes: [UInt8] = []
-    /// How many bytes at the start of `bytes` are in use.
     private var usedBytes: Int = 0
 
     /// Refers to one copied request, and keeps its buffer alive.
@@ -26,7 +25,7 @@ final class SlowLogRequestBuffer {
 
     var isFull: Bool { usedBytes > Self.fullThresholdBytes }
 
-    /// Empties the buffer for reuse. That invalidates all handles, so it is safe only once every copied request has been answered.
+    /// Empties the buffer for reuse. This invalidates every `RequestHandle`, so it is safe only once all copied requests are answered.
     func removeAll() { usedBytes = 0 }
 
     func storeTruncatedCopy(_ arguments: Arguments) -> RequestHandle {

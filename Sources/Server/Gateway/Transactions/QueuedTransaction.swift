@@ -75,8 +75,8 @@ struct QueuedTransaction {
     mutating func append(
         _ request: CopiedArguments, sentAs sent: CopiedArguments? = nil, keys: [[UInt8]], isScript: Bool = false, error: RequestError? = nil
     ) {
-        // An aborted transaction stores no more requests. The size limit works by aborting it, so its memory could otherwise grow without
-        // bound.
+        // Store no more requests once the transaction is aborted. Exceeding the size limit only aborts the transaction, so without this
+        // check its memory could still grow without bound.
         if !isAborted {
             requests.append(
                 Request(arguments: request, originalArguments: sent ?? request, database: databaseForNextRequest, argumentError: error))
@@ -87,7 +87,6 @@ struct QueuedTransaction {
     }
 }
 
-/// How the reply to one command of a transaction is built.
 enum QueuedCommandReply: Sendable {
     /// The reply is the next of the results that the shard has returned for the transaction, formatted with this `ReplyForm`.
     case nextShardOutcome(ReplyForm)

@@ -22,9 +22,9 @@ struct TransactionBuilder {
         do throws(RequestError) {
             guard !command.flags.contains(.noMulti) else { throw RequestError("ERR Command not allowed inside a transaction") }
             do throws(RequestError) { try validateAndAppend(command, arguments) } catch {
-                // As in Redis, an error in the arguments only becomes this request's reply in `EXEC`. But exceeding a limit that only
-                // Decree has aborts the whole transaction. Redis would have run every command, so no application is prepared for one of
-                // them to be skipped.
+                // As in Redis, an error in the arguments does not abort the transaction: it becomes this request's reply in `EXEC`. The
+                // exception is a limit that only Decree has. Redis would have run such a command, so applications do not expect it to be
+                // skipped while the rest commits.
                 guard !error.exceedsLimit else { throw error }
                 client.transaction?.append(CopiedArguments(arguments), keys: [], error: error)
             }
@@ -85,8 +85,8 @@ struct TransactionBuilder {
         }
     }
 
-    /// Whether this read of the whole keyspace forces the leader to run the transaction like a script (as a procedure). Only then can it
-    /// list all keys in one step, or see the keys that the transaction itself has written.
+    /// Whether this read of the whole keyspace requires the leader to run the transaction like a script (as a procedure). Only a procedure
+    /// can list all keys in one step, or see the keys that the transaction itself has written.
     private func needsProcedure(_ read: KeyspaceRead) -> Bool {
         if case .keys = read { true } else { read != .count && client.transaction?.hasWrites == true }
     }
@@ -101,9 +101,9 @@ struct TransactionBuilder {
         }
     }
 
-    /// Splits one request of a transaction that the leader runs like a script. `words` are the arguments for the leader, and `own` is what
-    /// the gateway does after the commit. If the leader has nothing to do, it gets a `PING`, so that its replies still line up with the
-    /// requests.
+    /// For a transaction that the leader runs like a script, divides one request's work between the leader and the gateway. `words` is the
+    /// command for the leader, and `own` is the gateway's step after the commit. If the leader has nothing to do, `words` is a `PING`, so
+    /// that the leader still returns one reply for each request.
     static func splitBetweenLeaderAndGateway(_ request: QueuedTransaction.Request) -> (
         words: CopiedArguments, own: QueuedTransaction.ExecStep?
     ) {
@@ -117,7 +117,6 @@ struct TransactionBuilder {
         }
     }
 
-    /// Returns what `EXEC` does for a queued request.
     func execStep(_ request: QueuedTransaction.Request) -> QueuedTransaction.ExecStep {
         if let error = request.argumentError { return .reply(.error(error.text)) }
         return request.arguments.with { arguments in

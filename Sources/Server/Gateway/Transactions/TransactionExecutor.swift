@@ -37,8 +37,8 @@ struct TransactionExecutor {
             queued.mustRunAsProcedure ? [] : queued.requests.map(interpreter.transactionBuilder.execStep)
         let commands = steps.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let concernsAllShards = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
-        // The leader runs the transaction as a procedure if it contains scripts. The same goes for a read of the whole keyspace with
-        // several shards, since only a procedure can list the keys of all shards.
+        // The leader runs the transaction like a script (as a procedure) if it contains scripts. It also does so if the transaction reads
+        // the whole keyspace of several shards, since only a procedure can list the keys of all shards.
         if queued.mustRunAsProcedure || (concernsAllShards && commands.contains { $0.write == nil && $0.concernsAllKeys }) {
             return runAsProcedure(queued, dispatcher)
         }
@@ -53,8 +53,8 @@ struct TransactionExecutor {
             concernsAllShards || queued.hasSubscribeCommand || (!isPlain && (!writes || handler.pipelineOrder.hasHeldBackPublish))
         var kind: PipelineOrder.OrderingClass =
             mustWait ? .barrier : isLogged ? dispatcher.pipelineOrdering(ofWrite: .several(keys), commands) : .query
-        // Cross-shard transactions can complete out of order. So one that still has to publish, or to run a command such as `SELECT`, after
-        // its commit must not overlap with other commands.
+        // Cross-shard transactions can complete out of order. So if this transaction has steps to run after its commit, such as `PUBLISH`
+        // or `SELECT`, it must not overlap with other commands.
         if kind == .crossShardWrite, !isPlain { kind = .barrier }
         return dispatcher.beginCommand(kind, as: kind != .barrier && !writes ? .read : .write, .transaction) { sequence in
             if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }

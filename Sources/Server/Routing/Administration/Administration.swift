@@ -55,7 +55,7 @@ package enum NodeRequest: Hashable, Sendable {
     case clusterMapCommand([String])
     /// Finds the key that divides this node's replica of the shard into halves. The reply is `.encodedResult`, with that key.
     case findMedianKey(shard: String)
-    /// Changes the cluster's ACL users. Nil changes nothing, but tells this node that another node has changed them.
+    /// Changes the cluster's ACL users. A nil request changes nothing: it tells this node that another node has changed the users.
     case changeUsers(UsersRequest?)
     /// Records that a backup contains every write that was acknowledged at least `millisecondsAgo` before now.
     case recordBackupRecoveryPoint(millisecondsAgo: UInt32)
@@ -66,7 +66,6 @@ package enum NodeRequest: Hashable, Sendable {
     case readRecoveryReport
 }
 
-/// A change of the cluster's ACL users.
 package enum UsersRequest: Hashable, Sendable {
     case set(name: String, rules: [String])
     /// Deletes these users. The reply is `.integerResult`, with the number deleted.
@@ -77,8 +76,8 @@ package enum UsersRequest: Hashable, Sendable {
 
 /// Carries out the operators' requests that change a running node. Each completion is called once, on the caller's thread.
 package protocol NodeAdministrator: AnyObject {
-    /// Creates an empty replica on this node. `ordinal` is the shard's index in the cluster map. One past the last shard means the Paxos
-    /// group that stores the map itself.
+    /// Creates an empty replica on this node. `ordinal` is the shard's index in the cluster map. An `ordinal` equal to the number of shards
+    /// selects the Paxos group that stores the map itself.
     func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofRemovedShard shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void)

@@ -4,9 +4,9 @@ import DecreeShardState
 import DecreeSharding
 
 extension Router {
-    /// Sets each shard's clock, against which its keys expire, back to the wall-clock time if it has run ahead. It begins only if all
-    /// shards answer and none is moving keys. If only some were set back, a key that a merge or a `RENAME` moves to a shard that is still
-    /// ahead would expire early.
+    /// Sets each shard's expiry clock back to the wall-clock time, if it has run ahead. Refuses unless all shards answer and none is moving
+    /// keys, because a partial reset is harmful: a key that a merge or a `RENAME` moves to a shard whose clock is still ahead would expire
+    /// early.
     func resetShardClocks(completion: @escaping (AdministrationReply) -> Void) {
         let shards = cluster.shards
         gatherReplies(shards.count) { index, done in

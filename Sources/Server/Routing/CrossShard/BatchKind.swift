@@ -11,9 +11,10 @@ enum BatchKind {
     /// Commands that each pop one element.
     case singleElementPops
 
-    /// Returns the command's kind, or nil if it has to run alone. A command with `WATCH` conditions runs alone, and so does a write whose
-    /// reply may be long. So does a write that depends on another shard's data: it may change any amount of data, and a batch would emit a
-    /// keyspace event only for each key's last change. The pop of one element has neither problem, so it can be batched.
+    /// Returns the kind of batch that the command can join, or nil if it has to run alone. These run alone: a command with `WATCH`
+    /// conditions, a write whose reply may be long, and a write that depends on another shard's data. Such a dependent write may change any
+    /// amount of data, and a batch would emit a keyspace event only for each key's last change. Popping one element has neither problem,
+    /// and is batched.
     static func classify(_ command: Command, _ layout: ShardLayout) -> BatchKind? {
         guard let whole = command.asTransaction, whole.conditions.isEmpty else { return nil }
         switch command {
@@ -26,7 +27,8 @@ enum BatchKind {
     }
 }
 
-/// Combines commands into one transaction, and splits its reply. The array holds one command, or several of the same `BatchKind`.
+/// Combines a batch of commands into one transaction, and splits that transaction's reply. A batch is a single command, or several commands
+/// of the same `BatchKind`.
 extension [Command] {
     var asOneTransaction: Command {
         invariant(!isEmpty, "a batch has at least one command")
@@ -37,8 +39,8 @@ extension [Command] {
         return .mutation(.transaction(Transaction(conditions: [], commands: commands, positions: Self.positions(of: parts))))
     }
 
-    /// Returns, for each combined command, the index of the client request that it came from, so that `decree history` and `decree undo`
-    /// can tell the requests apart. Each of `parts` may itself be a batch.
+    /// Returns, for each command of the merged `parts`, the index of the client request that it came from. `decree history` and
+    /// `decree undo` use these indexes to tell the requests apart. An element of `parts` may itself be a batch of several requests.
     private static func positions(of parts: [Transaction]) -> [UInt32] {
         parts.reduce(into: []) { all, part in
             let first = all.last.map { $0 + 1 } ?? 0

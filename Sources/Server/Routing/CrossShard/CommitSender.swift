@@ -4,8 +4,8 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Sends the commit messages of two-phase commits to the participating shards, and later tells those to drop their records of the
-/// transactions. Clients do not wait for this. If a message gets lost, the shards' leaders finish the transaction among themselves.
+/// Sends the commit messages of two-phase commits to the participating shards, and later tells those shards to delete their records of the
+/// transactions. Clients wait for neither step. If a message gets lost, the shards' leaders finish the transaction among themselves.
 final class CommitSender {
     /// A commit that one shard has not confirmed yet.
     private final class PendingCommit {
@@ -42,8 +42,8 @@ final class CommitSender {
                 for waiter in own.waiters { waiter() }
             }
         } then: { [self] replies in
-            // Let the participants drop their records of the transaction only if all have applied the commit. Otherwise one that has missed
-            // the commit would ask the others, and be told that they never prepared the transaction.
+            // Let the shards delete their records of the transaction only once all of them have applied the commit. A shard that missed the
+            // commit asks the others for the outcome. Without their records, they would answer that they never prepared the transaction.
             if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) {
                 scheduleTransactionCleanup(id, in: slots.map(\.shard))
             }

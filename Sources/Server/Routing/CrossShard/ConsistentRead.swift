@@ -12,8 +12,8 @@ struct ConsistentRead {
     let shardLinks: CoordinatorShardLinks
     let onAttemptFailure: (AttemptFailure) -> Void
 
-    /// Reads the shards, and then checks that their keys have not changed. If one shard is at least twice as slow as the rest, it is read
-    /// after the others' reads and before their checks. It then needs no check itself, which saves the slowest round trip.
+    /// Reads the shards, and then reads them again to check that their keys have not changed. A shard that is at least twice as slow as all
+    /// others is read only once, between those two rounds. It then needs no check, which saves the slowest round trip.
     func readAndValidate(_ reads: [String: PartRead], then: @escaping (AnswersByShard) -> Void) {
         let byDistance: [String] = reads.keys.sorted {
             (shardLinks.lastReadDuration(of: $0), $0) < (shardLinks.lastReadDuration(of: $1), $1)
@@ -36,8 +36,8 @@ struct ConsistentRead {
         }
     }
 
-    /// Sends the reads in parallel, and passes the answers to `then`. A key for which its shard gives no version stamp can't be checked for
-    /// changes, so it counts as a conflict.
+    /// Sends the reads in parallel, and passes the answers to `then`. If a shard returns no version for a key, the attempt fails with a
+    /// conflict, since a change to that key could not be detected.
     func sendReads(_ reads: [String: PartRead], then: @escaping (AnswersByShard) -> Void) {
         let sorted = reads.sorted { $0.key < $1.key }
         gatherReplies(sorted.count) { index, done in

@@ -84,7 +84,7 @@ final class Coordinator {
         return TransactionID(number: lastTransactionNumber, coordinator: coordinatorID)
     }
 
-    /// Makes all later transaction numbers higher than `floor`. A shard has reported that it refuses to prepare numbers up to that one.
+    /// Makes all later transaction numbers higher than `floor`. It is called when a shard reports that it refuses numbers up to `floor`.
     func skipTransactionNumbers(through floor: UInt64) { lastTransactionNumber = max(lastTransactionNumber, floor) }
 
     /// Executes the command atomically across its shards.

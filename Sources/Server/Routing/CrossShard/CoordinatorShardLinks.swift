@@ -9,14 +9,14 @@ import DecreeShardState
 final class CoordinatorShardLinks {
     private struct LinkState {
         var requestsInFlight: Int = 0
-        /// Since when the shard has had requests in flight without answering any. Nil once it has answered the last one.
+        /// The time since which the shard has had requests in flight without answering any. Nil once it has answered all of them.
         var unansweredSince: Instant?
         var lastReadDuration: TimeSpan = .zero
         var lockRenewalsInFlight: Int = 0
     }
 
-    /// After this time without an answer, a shard counts as unresponsive, and has to answer a test read before it is sent a prepare. A
-    /// prepare for a shard that is down would keep the transaction's keys in the other shards locked until it is back.
+    /// After this time without an answer, a shard counts as unresponsive, and gets no prepare until it has answered a test read. Preparing
+    /// a transaction while one of its shards is down would lock its keys in the other shards until that shard is back.
     static let unresponsiveThreshold: TimeSpan = .milliseconds(500)
 
     let clock: RouterClock
@@ -57,8 +57,8 @@ final class CoordinatorShardLinks {
         }
     }
 
-    /// Checks that the shards are responsive. `completion` gets nil, or the first failure. A test read goes only to shards that have
-    /// stopped answering, or to all shards with `asksAll`.
+    /// Checks that the shards are responsive, and calls `completion` with nil or with the first failure. Only shards that have stopped
+    /// answering are sent a test read. With `alwaysProbes`, all of them are.
     func checkAvailability(_ shards: [String], alwaysProbes asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
         let doubted = shards.filter { asksAll || isUnresponsive($0) }
         gatherReplies(doubted.count) { index, done in

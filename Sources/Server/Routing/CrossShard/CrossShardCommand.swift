@@ -4,9 +4,9 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Carries out one command across shards, in as many attempts as it takes. It is optimistic: only attempts after a conflict lock their keys
-/// up front. A command that splits into independent parts is sent to the shards as those parts. Any other is executed at the coordinator,
-/// on rows fetched from the shards, and only the resulting writes are sent.
+/// Carries out one command across shards, and retries it as needed. It is optimistic: it locks keys up front only after a conflict. If each
+/// shard can run its share of the command independently, the command is split and sent to the shards. Otherwise the coordinator fetches the
+/// rows, executes the command itself, and sends only the resulting writes.
 final class CrossShardCommand: CoordinatorTask {
     /// What the command's present attempt waits for.
     private enum Phase {
@@ -16,7 +16,7 @@ final class CrossShardCommand: CoordinatorTask {
         /// The coordinator fetches the rows on which it will execute the command.
         case fetchingRows(TransactionAttempt, CrossShardRowView)
         case executing(TransactionAttempt, CrossShardRowView)
-        /// The attempt has failed, and the next one begins once a silent shard answers.
+        /// The attempt has failed because a shard does not answer. The next attempt begins once that shard answers.
         case awaitingUnresponsiveShard(TransactionAttempt)
 
         var attempt: TransactionAttempt? {
@@ -66,8 +66,8 @@ final class CrossShardCommand: CoordinatorTask {
     private var usesWholeKeyspace: Bool
     private var attemptCount: Int = 0
     private var conflictCount: Int = 0
-    /// Whether the command has to be executed at the coordinator, although it could be split by shard. That is so if a read's answer was
-    /// too large for the reply to a prepare. The shards then only read and write rows.
+    /// Whether the coordinator has to execute the command itself, on fetched rows, although it could be split by shard. This is set when
+    /// the result of a read turns out to be too large for the reply to a prepare.
     private var mustRunAtCoordinator: Bool = false
     /// Whether a leader has refused a prepare as busy, as it does while a running script has reserved one of the keys. Later attempts then
     /// lock their keys first, since a lock request waits for the script instead of being refused.
@@ -111,9 +111,9 @@ final class CrossShardCommand: CoordinatorTask {
     /// two, since locks are written to the log, which a read otherwise avoids.
     private var usesPessimisticLocking: Bool { wasBlockedByScript || conflictCount >= (isExpectedReadOnly ? 2 : 1) }
 
-    /// Whether a read goes through two-phase commit like a write, as the last resort after three conflicts. Even under locks, the check
-    /// that its keys are unchanged can fail every time: a hash field may expire, or a shard may no longer know whether an absent key
-    /// existed briefly. Only a prepare then makes the read atomic.
+    /// Whether a read is run through two-phase commit like a write. This is the last resort, after three conflicts. Locks alone may not be
+    /// enough: the read's validation still fails if a hash field expires, or if a shard can't tell whether an absent key existed in
+    /// between. Only a prepare then makes the read atomic.
     private var readNeedsTwoPhaseCommit: Bool { conflictCount >= 3 }
 
     func begin() {
@@ -169,8 +169,8 @@ final class CrossShardCommand: CoordinatorTask {
         let transactions = parts.transactionsByShard
         let last = transactions.keys.max()
         let ranges = usesWholeKeyspace ? attempt.shardLayout.rangesByShard : [:]
-        // The last shard in name order needs no separate lock request, since its prepare is allowed to wait for locked keys. The exception
-        // is a key that a running script has reserved: only a lock request waits for that.
+        // The last shard in name order needs no lock request, since its prepare may itself wait for locked keys. But a prepare can't wait
+        // for a key that a running script has reserved. So that shard is locked too, once a script has blocked this command.
         let locks: [String: ReadWriteSet] =
             usesPessimisticLocking
             ? transactions.filter { $0.key != last || wasBlockedByScript }.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:]
@@ -225,7 +225,8 @@ final class CrossShardCommand: CoordinatorTask {
 
     private func fetchRowsAndExecute(_ attempt: TransactionAttempt) {
         let named = command.usedKeys
-        // A script that is expected to be read-only is restarted as a write before it changes anything. So its view is only for reading.
+        // A script that is expected to be read-only gets a read-only view. If it does write, it is restarted as a write before anything
+        // changes.
         let view = CrossShardRowView(
             attempt, coordinator.shardLinks, firstKey: named.first, allowsDryRuns: isScript,
             commandMayWrite: mayWrite && onUnexpectedScriptWrite == nil)
@@ -267,8 +268,8 @@ final class CrossShardCommand: CoordinatorTask {
         coordinator.recordScriptRun(command, hasWritten: !result.writes.isEmpty)
         if onUnexpectedScriptWrite == nil { coordinator.startQueuedReadOnlyCalls(ofScript: command) }
         guard result.writes.isEmpty || !tryRequeueAsWrite() else { return }
-        // If the command wrote nothing, it is enough to check that its reads are still valid. After repeated conflicts a read is committed
-        // like a write instead, unless it has watched keys: the shard would refuse the prepare if one of those had changed.
+        // A command that wrote nothing needs no commit, only a check that the data it read is unchanged. After repeated conflicts it is
+        // committed like a write anyway, unless it has watched keys: a shard would refuse the prepare if one of those had changed.
         guard !result.writes.isEmpty || readNeedsTwoPhaseCommit && view.readsNeedValidation && command.watchedKeys.isEmpty else {
             return view.validateReads { [self] attemptFailure in
                 attempt.releaseLocks()
@@ -354,8 +355,8 @@ final class CrossShardCommand: CoordinatorTask {
             }
         case .retryLater(let reply):
             if case .failed(.busy) = reply, mayWrite { wasBlockedByScript = true }
-            // Even past the command's deadline, keep retrying for `keyHandOverTimeout` after the first refusal, so that moving keys can
-            // reach their new shard. The command may have used up its own time in a queue.
+            // Keep retrying for `keyHandOverTimeout` after the first refusal, even past the command's deadline. The command may have spent
+            // all its time in a queue, and moving keys need a moment to reach their new shard.
             let since = firstRefusedAt ?? coordinator.clock.now()
             firstRefusedAt = since
             guard !isOver || coordinator.clock.now() < since + coordinator.keyHandOverTimeout else { return finish(reply) }

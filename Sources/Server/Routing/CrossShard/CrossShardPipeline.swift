@@ -33,16 +33,16 @@ final class CrossShardPipeline {
     }
 
     private static let batchBytesMax: Int = 1 << 20
-    /// The target duration of a batch that the coordinator executes itself. It is kept short, since the retry after a conflict holds locks
-    /// on all of the batch's keys for that long.
+    /// The target duration of a batch that the coordinator executes itself. It is short, because after a conflict the batch is retried with
+    /// all its keys locked for its whole duration.
     private static let coordinatorBatchTimeBudget: TimeSpan = .milliseconds(500)
 
     private let commands: [PipelinedCommand]
     private let connection: ConnectionID
     private let router: Router
     private let coordinator: Coordinator
-    /// The index in `commands` from which every command is a read of a single shard. Those reads are sent without batching, since each
-    /// shard keeps their order.
+    /// The index in `commands` at which the pipeline's final run of single-shard reads begins. Those reads are sent without batching, since
+    /// each shard keeps their order.
     private let firstUnbatchedReadIndex: Int
     private var unsentCommandIndexes: Deque<Int>
     private var runningBatchCount: Int = 0
@@ -79,8 +79,8 @@ final class CrossShardPipeline {
         isStartingCommands = false
     }
 
-    /// Takes the unsent commands that can start now, up to the first one that has to wait for an earlier command's answer. `plain` are the
-    /// indexes of single-shard reads, which need no batch.
+    /// Removes the unsent commands that can start now, and returns them as `batches`. It stops at the first command that has to wait for an
+    /// earlier one. Single-shard reads that need no batch are returned in `plain`, as indexes into `commands`.
     private func takeReadyCommands() -> (batches: [Batch], plain: [Int]) {
         invariant(runningBatchCount == 0, "a round begins only after all batches of the previous one have finished")
         let layout = coordinator.currentShardLayout()
@@ -195,8 +195,8 @@ final class CrossShardPipeline {
         }
     }
 
-    /// After a batch has timed out, fails the waiting commands for its unresponsive shards. Each would otherwise wait for its own timeout
-    /// in turn.
+    /// After a batch has timed out, fails the unsent commands that use its unresponsive shards. Otherwise each of those commands would wait
+    /// for a timeout of its own, one after the other.
     private func failUnsentCommands(afterTimeoutOf batch: Batch, _ reply: ServiceReply) {
         let layout = coordinator.currentShardLayout()
         let silent = batch.shardNames.filter(coordinator.shardLinks.isUnresponsive)

@@ -18,13 +18,13 @@ final class CrossShardRowView: ProcedureRows {
         /// The row as its shard stores it. Nil if the key is absent.
         let storedRow: FoundRow?
         let versionStamp: Int64?
-        /// The row as the command sees it. A collection's id is unique only within its shard, so it is replaced by one that is unique in
-        /// this view.
+        /// The row as the command sees it. If the row is a collection, its id is replaced by one that is unique across all shards in this
+        /// view.
         let rowAsSeenByCommand: FetchedRow
     }
 
     private struct ShardReadRecord {
-        /// The shard's clock, against which keys expire, and the largest id that it had assigned, when the view first read it.
+        /// The shard's expiry clock and its largest assigned id, both as of the view's first read of this shard.
         let stateAtFirstRead: PartRead.ReadPoint
         /// The interval from the sending of the first read to its answer, on this node's monotonic clock.
         let firstReadRoundTrip: ClosedRange<Instant>
@@ -47,23 +47,24 @@ final class CrossShardRowView: ProcedureRows {
 
     /// The most bytes that one command may fetch from all shards together.
     private static let fetchedBytesMax: Int = 128 << 20
-    /// How often a script may wait for a round trip to fetch a missing key. After that, missing keys are assumed absent and collected, and
-    /// the script is run again. Most scripts need few such fetches, and should run only once.
+    /// How many unfetched keys a script may fetch on demand, with a round trip each. Further keys are reported as absent and fetched
+    /// together afterwards, and the script is run again. Most scripts need few such fetches, and so run only once.
     private static let rowMissesBeforeDryRun: Int = 2
-    /// The limit on dry runs, which execute a script only to collect the keys that it needs. They do not help if each key's name depends on
-    /// the previous key's value.
+    /// The most dry runs in one attempt of a script. A dry run executes the script only to collect the keys that it needs. The limit
+    /// matters when each key's name depends on the previous key's value, so that every dry run finds just one more key.
     private static let dryRunsMax: Int = 6
     private static let keysAssumedAbsentMax: Int = 65_536
     private static let keysPerPrefetchMax: Int = 4096
-    /// How many of the view's prefetch requests may be refused before it stops prefetching. One locked key makes a shard refuse a whole
-    /// request, which the view then halves repeatedly to get the other keys.
+    /// How many refused prefetch requests the view tolerates before it stops prefetching. One locked key makes a shard refuse a whole
+    /// request. The view then splits the request in halves and retries, to get the other keys.
     private static let prefetchRetriesMax: Int = 24
 
     private(set) var readFailure: AttemptFailure?
-    /// Whether `readFailure` ends the command. If not, a failure during a prefetch or a dry run (whose result is discarded) is cleared.
+    /// Whether `readFailure` ends the command. It does not if the read belonged to a prefetch or a dry run: the failure is then cleared,
+    /// and the command goes on.
     private var isReadFailureFatal: Bool = false
-    /// The keys that the command has asked for, even if the read failed. Requests are not recorded once the execution has become a dry run,
-    /// whose result is discarded.
+    /// The keys that the command has asked for, including those whose read failed. Keys that only a dry run asks for are left out, since
+    /// the result of a dry run is discarded.
     private(set) var keysRequestedByCommand: Set<Key> = []
     /// The keys that the present execution was told are absent, although they were never fetched. They are fetched together afterwards, and
     /// the script runs again.
@@ -100,12 +101,14 @@ final class CrossShardRowView: ProcedureRows {
         dryRunsLeft = allowsDryRuns ? Self.dryRunsMax : 0
     }
 
-    /// Always the oldest supported level. The shards' own levels do not matter, since they get the resulting rows instead of the commands.
+    /// The feature level at which the command executes: always the oldest supported one. The shards' own levels do not matter, since the
+    /// shards receive only the resulting rows, and not the command.
     var featureLevel: UInt16 { FeatureLevel.floor.rawValue }
 
     private var shardLayout: ShardLayout { transactionAttempt.shardLayout }
 
-    /// Whether the present execution was told that an unfetched key is absent. Its result is then discarded, and it only collects keys.
+    /// Whether the current execution is a dry run: a key was reported to it as absent without being fetched. Its result will be discarded,
+    /// and it serves only to collect the keys that the script needs.
     var isDryRun: Bool { !keysAssumedAbsent.isEmpty }
 
     /// Returns the unresponsive shards of the read in flight, if that read has lasted for at least `time`.
@@ -150,13 +153,13 @@ final class CrossShardRowView: ProcedureRows {
         fetchUncachedKeys(keys) { [self] in readFailure == nil ? prefetch(probable, then: then) : then() }
     }
 
-    /// Fetches the keys that the last execution was told are absent without a look-up, so that the script can run again on real data.
+    /// Fetches the keys that were reported as absent to the last dry run, so that the script can run again on real data.
     func fetchKeysAssumedAbsent(then: @escaping () -> Void) {
         if !isReadFailureFatal { readFailure = nil }
         let keys = exchange(&keysAssumedAbsent, with: [])
         prefetch(keys) { [self] in
-            // A dry run was useful if it collected several keys and all could be fetched. Otherwise cut the remaining dry runs to a
-            // quarter. Once none is left, the script fetches each key on demand, and so fails if it needs one that can't be read.
+            // A dry run was useful if it found several keys, and all of them could be fetched. After a useless one, allow only a quarter as
+            // many further dry runs. With none left, the script fetches each key on demand, and fails if a key can't be read.
             dryRunsLeft = keys.count > 1 && keys.allSatisfy { fetchedKeys[$0] != nil } ? dryRunsLeft - 1 : dryRunsLeft / 4
             then()
         }
@@ -182,8 +185,8 @@ final class CrossShardRowView: ProcedureRows {
         }
     }
 
-    /// Drops the prefetched keys that the command has not used, so that a change to them can't make the commit fail. A shard of which
-    /// nothing else was read is dropped too, and takes no part in the commit.
+    /// Drops the prefetched keys that the command has not used, so that a change to them can't make the commit fail. If nothing else was
+    /// read from a shard, that shard is dropped too, and takes no part in the commit.
     func dropUnusedPrefetchedKeys() {
         guard !fetchedKeys.keys.allSatisfy(keysRequestedByCommand.contains) else { return }
         for (name, shard) in readRecordByShard {
@@ -237,8 +240,8 @@ final class CrossShardRowView: ProcedureRows {
         if let known = cachedAnswers[query] { return completion(readFailure == nil ? known : nil) }
         switch query {
         case .elements: break
-        // Once keys have been assumed absent, the execution will be discarded, so it may only read collection elements or continue a scan.
-        // The scan is allowed because the command began listing keys before any such assumption.
+        // A dry run, whose result is discarded, may make only two kinds of query: reads of collection elements, and further pages of a scan
+        // that began before the execution became a dry run.
         case .scan where hasQueriedWholeKeyspace: break
         default: guard !isDryRun else { return completion(nil) }
         }
@@ -401,8 +404,8 @@ final class CrossShardRowView: ProcedureRows {
         }
     }
 
-    /// Marks `read` as finished, or returns false if it was abandoned. The view continues after an abandoned prefetch, so another read may
-    /// be in flight when the late answer comes.
+    /// Marks `read` as finished and returns true, unless the read was abandoned. The answer to an abandoned prefetch can arrive late, when
+    /// another read is already in flight.
     private func tryFinishRead(_ read: ReadInFlight) -> Bool {
         guard readInFlight === read else { return false }
         readInFlight = nil
@@ -440,9 +443,9 @@ final class CrossShardRowView: ProcedureRows {
         }
     }
 
-    /// Returns an error text if the writes set a TTL while one shard's clock is too far ahead of another's, and otherwise nil. A command
-    /// may copy an expiry time between shards, and the shard that is ahead would then expire the key immediately. A clock that is behind
-    /// this node's wall clock is treated as equal to it, since `DECREE RESETCLOCK` could not cure that difference.
+    /// Returns an error message if the writes set a TTL while one shard's clock is too far ahead of another's. Otherwise returns nil. A
+    /// command may copy an expiry time to the shard that is ahead, where the key would expire immediately. A shard clock that lags behind
+    /// this node's wall clock counts as equal to the wall clock, since `DECREE RESETCLOCK` can only set clocks back.
     func clockSkewError(forWrites writes: [AnyWrite]) -> String? {
         guard readRecordByShard.count > 1, writes.contains(where: { ($0.operation as? PutRow)?.hasExpiry == true }) else { return nil }
         func lead(of time: UInt64, over instant: Instant) -> Double { Double(time) - Double(instant.nanoseconds) / 1e6 }
@@ -460,8 +463,8 @@ final class CrossShardRowView: ProcedureRows {
             "the time of \(ahead.name) is ahead of that of \(behind.name), so a TTL would be wrong: nothing happened; see DECREE RESETCLOCK"
     }
 
-    /// Returns the transaction that each shard has to prepare, by shard name. It applies the shard's writes only if the rows that were read
-    /// are unchanged. That covers every written key, since the command has read each one first.
+    /// Returns the transaction that each shard has to prepare, by shard name. Each transaction applies its writes only if the rows that the
+    /// command read are unchanged. This protects the written keys too, since the command reads every key before it writes it.
     func transactionsToPrepare(for result: CrossShardResult, watched: [WatchedKey]) -> [String: TransactionAttempt.ShardTransaction] {
         let writes = result.writes
         let ranges = hasQueriedWholeKeyspace || writes.contains(where: \.isFlush) ? shardLayout.rangesByShard : [:]

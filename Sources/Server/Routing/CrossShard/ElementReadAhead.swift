@@ -9,8 +9,8 @@ package struct ElementReadAhead {
     /// Read-ahead in a collection begins only after this many cache misses. Most commands look up only a few elements, and should not pay
     /// for prefetching.
     private static let cacheMissesBeforeReadAhead: Int = 3
-    /// Only a look-up of at most this many elements triggers read-ahead, since a command that asks for more is already reading in pages.
-    /// The value covers the look-ups by which commands such as `SPOP` pick a random element.
+    /// The largest look-up, in elements, that triggers read-ahead. A command that asks for more is already reading in pages. The value is
+    /// large enough for the look-ups with which commands such as `SPOP` pick a random element.
     private static let smallLookUpElementsMax: Int = 32
     private static let readAheadPageSizes: [Int] = [128, 1024, 4096]
     private static let cachedBytesMax: Int = 32 << 20

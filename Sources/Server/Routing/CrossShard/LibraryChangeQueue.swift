@@ -82,8 +82,8 @@ final class LibraryChangeQueue: CoordinatorTask {
         lockForNextBatch()
     }
 
-    /// Applies the next batch of library changes, releases the lock, and answers the clients. `unlock` reports whether the lock was still
-    /// held. If it had expired, another node's change may have come in between, so a success is reported as indeterminate.
+    /// Applies the next batch of library changes, releases the lock by calling `unlock`, and answers the clients. If `unlock` reports that
+    /// the lock had expired, another node may have changed the libraries meanwhile. A success is then reported as indeterminate.
     private func applyNextBatch(unlock: @escaping (@escaping (Bool) -> Void) -> Void) {
         let round = takeNextBatch()
         gatherReplies(round.count) { index, done in
@@ -122,8 +122,8 @@ final class LibraryChangeQueue: CoordinatorTask {
         return round
     }
 
-    /// Releases the lock by committing an empty transaction, and tells `then` whether the lock was still held. The commit shows that, since
-    /// a shard refuses the prepare of a transaction whose lock has expired.
+    /// Releases the lock, and tells `then` whether it was still held. This is done by committing an empty transaction, which a shard
+    /// refuses if the transaction's lock has expired.
     private static func unlock(_ attempt: TransactionAttempt, in shard: String, then: @escaping (Bool) -> Void) {
         let nothing: TransactionAttempt.ShardTransaction = (Transaction(conditions: [], commands: []), [])
         attempt.prepareAndCommit([shard: nothing], mayWait: false, committed: { _ in then(true) }, failed: { _ in then(false) })

@@ -18,7 +18,7 @@ final class PerKeyWriteQueues {
         let arrivedAt: Instant
         let completion: (ServiceReply) -> Void
         fileprivate let byteCount: Int
-        /// Only writes with equal criteria can share a batch. Nil if this write has to run alone.
+        /// The properties that another write must share to be batched with this one. Nil if this write has to run alone.
         fileprivate var batchCriteria: BatchCriteria?
         /// The index in `keys` of the key on which the write was last found to be blocked. `canStart` resumes there, instead of checking
         /// all keys again on each call.
@@ -42,8 +42,8 @@ final class PerKeyWriteQueues {
         }
     }
 
-    /// The properties that all writes in a batch must share. Whatever fails one such write would then fail the others too, so no write
-    /// fails only because it was batched.
+    /// The properties that all writes in a batch must share. They ensure that anything that fails one of the writes would fail the others
+    /// too, so that no write fails only because it was batched.
     fileprivate struct BatchCriteria: Equatable {
         let shardNames: Set<String>
         let needsDiskSpace: Bool

@@ -3,9 +3,9 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// Records which shard serves which keys, for one attempt of a transaction. During a split or a merge, that can differ from the owner in
-/// the cluster map, and the record can become outdated. A shard that no longer has the keys then refuses the attempt, and the next attempt
-/// gets a new layout.
+/// A snapshot of which shard serves which keys, for one attempt of a transaction. During a split or a merge, the serving shard can differ
+/// from the owner in the cluster map, and the snapshot can become stale. A shard that no longer has the keys then refuses the attempt, and
+/// the next attempt takes a new snapshot.
 final class ShardLayout {
     let cluster: ClusterDescription
     private let routes: [KeyRoutes.Route]

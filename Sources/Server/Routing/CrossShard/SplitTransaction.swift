@@ -16,7 +16,7 @@ struct SplitTransaction {
     private var commandsByShard: [String: [Command]] = [:]
     /// For each command in `commandsByShard`, the index of its client request within the batch. Empty unless the transaction is a batch.
     private var batchPositionsByShard: [String: [UInt32]] = [:]
-    /// The position in the batch of the command that is being distributed.
+    /// The index, within the batch, of the client request whose command is currently being split among the shards.
     private var currentBatchPosition: UInt32?
     /// Where to find the outcome of each command of the original transaction.
     private var outcomeSources: [OutcomeSource] = []

@@ -8,10 +8,11 @@ import DecreeShardState
 enum AttemptFailure {
     /// Another command has changed or locked a key.
     case conflict
-    /// A shard has refused temporarily: the keys have moved, it grants no locks at the moment, or the transaction's number is too low. The
-    /// command is retried after a delay, and gets this reply if its deadline passes.
+    /// A shard has refused for a temporary reason: the keys have moved, the shard currently grants no locks, or the transaction's number is
+    /// too low. The command is retried after a delay. The associated reply is returned only if the deadline passes.
     case retryLater(ServiceReply)
-    /// These shards do not answer. The command gives up its thread, its locks and its position in the write queues, and waits for them.
+    /// The named shards do not answer. The command waits for them, and meanwhile gives up its thread, its locks and its position in the
+    /// write queues.
     case unresponsiveShards([String])
     /// The command ends with this reply.
     case finalReply(ServiceReply)
@@ -36,8 +37,7 @@ final class TransactionAttempt {
     /// The shards that were asked for locks. Unlike a prepare, a lock can be released at any time, since it is no promise to commit.
     private var lockedShards: [String] = []
     private(set) var hasSentPrepares: Bool = false
-    /// The shards that were sent a prepare, while the transaction's outcome is open. Empty once the votes have decided it, or once a vote
-    /// has been lost.
+    /// The shards that were sent a prepare. It is emptied once their votes have decided the transaction, or once a vote has been lost.
     private var undecidedParticipants: [String] = []
 
     /// How long locks last unless they are renewed. It is short, since they keep other commands waiting if this node fails.
@@ -134,8 +134,9 @@ final class TransactionAttempt {
         }
     }
 
-    /// Sends the commits, and calls `committed` once every shard's outcomes are known. Normally they all came with the votes (`known`), so
-    /// the client need not wait for the commits. Only a command so long that it is applied in steps has its outcomes in the commit's reply.
+    /// Sends the commits, and calls `committed` once every shard's outcomes are known. `known` has the outcomes that came with the votes.
+    /// Normally that is all of them, so the client need not wait for the commits. The exception is a long command that a shard applies in
+    /// several steps: its outcomes come with the reply to the commit.
     private func sendCommits(
         _ parts: [String: ShardTransaction], _ slots: [PreparedSlot], _ known: [String: [Outcome]],
         committed: @escaping ([String: [Outcome]]) -> Void,

@@ -6,8 +6,8 @@ import DecreeSharding
 
 /// Carries out a flush, or a change of the function libraries, in every shard that serves keys. It is atomic within each shard.
 ///
-/// A shard that is being split off gets the change separately only if its keys had already been handed over when the old shard applied it.
-/// Otherwise the data that is copied to it includes the change. A shard into which others are being merged gets the change last. If it were
+/// During a split, the old shard gets the change first. If it had already handed its keys over, the change is then sent to the new shard
+/// too. Otherwise the new shard gets the change with the copied data. During a merge, the target shard gets the change last. If it were
 /// flushed first, it could still receive keys from a shard that has not been flushed yet.
 final class ClusterWideChange {
     private let mutation: Mutation
@@ -18,8 +18,8 @@ final class ClusterWideChange {
     private let completion: (ServiceReply) -> Void
     private var replies: [ServiceReply] = []
     private var unfinishedShardCount: Int = 0
-    /// The shards into which others are being merged, by index in `cluster.shards`. They get the change after all other shards. Each value
-    /// says whether the shard may already have received the change with its keys.
+    /// The targets of merges in progress, which get the change after all other shards. Maps each one's index in `cluster.shards` to whether
+    /// it may already have received the change with data copied from another shard.
     private var postponedMergeTargets: [Int: Bool] = [:]
 
     /// `timeMax` limits how long the change is retried while keys are being handed over between shards.
@@ -42,8 +42,8 @@ final class ClusterWideChange {
         recordShardFinished(nil)
     }
 
-    /// Applies the change in these shards. A shard into which others are being merged is postponed until the end. `mayAlreadyBeApplied`
-    /// says that these shards were split off one that has applied the change, so their copied data may include it.
+    /// Applies the change in these shards, but postpones it until the end for the target of a merge. `mayAlreadyBeApplied` is true if the
+    /// shards were split off a shard that has applied the change, so that their copied data may already include it.
     private func applyOrPostpone(in shards: [ShardDescription], mayAlreadyBeApplied mayBeApplied: Bool) {
         for shard in shards {
             if cluster.history.isTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
@@ -63,8 +63,8 @@ final class ClusterWideChange {
                     apply(in: shard, mayAlreadyBeApplied: mayBeApplied)
                 }
             case .outcome(.failed(.noLibrary)) where mayBeApplied: forwardToSplitOffShards(of: shard, after: .outcome(.done))
-            // Forward the change to the shards that were split off this one, even if this one has refused it. The client may be retrying a
-            // change that reached only this shard the first time.
+            // Forward the change to the shards that were split off `shard`, even if `shard` has refused it. The client may be retrying a
+            // change whose first attempt reached only `shard`.
             case .outcome: forwardToSplitOffShards(of: shard, after: reply)
             case .failed: recordShardFinished(reply)
             }
@@ -93,8 +93,8 @@ final class ClusterWideChange {
         }
     }
 
-    /// Sends a change of the function libraries to a new shard that is still waiting for its keys, and ignores a failure. The split itself
-    /// might not bring the change, since it can be cancelled.
+    /// Sends a change of the function libraries to a new shard that is still waiting for its keys, and ignores a failure. The split would
+    /// normally copy the change to that shard, but the split can be cancelled.
     private func sendLibraryChangeBestEffort(to receiver: ShardDescription) {
         unfinishedShardCount += 1
         executorForShard(receiver.id).execute(.mutation(mutation.idempotentForm), isLocal: false) { [self] _ in

@@ -7,8 +7,8 @@ import DecreeShardState
 /// The wait of a blocking command, such as `BLPOP`, whose keys lie in several shards. It queues at the leader of each of those shards, and
 /// ends when the first one answers.
 struct MultiShardBlockingWait {
-    /// A client's first wait needs an answer from every shard's leader. This is how long it waits for the rest after the first has
-    /// answered. It is short, since the client has left all leaders' queues by then.
+    /// How long to wait for the other shards' leaders after the first one has answered, when all must answer (on a client's first wait). It
+    /// is short, because the client is no longer in any leader's queue during this time.
     private static let remainingRepliesTimeout: TimeSpan = .milliseconds(500)
 
     /// For each shard, the request that starts the wait and the one that cancels it. `wait` is nil if the command only cancels a wait.
@@ -35,9 +35,9 @@ struct MultiShardBlockingWait {
             shards[part.ordinal].execute(.query(.read(part.wait ?? part.stop)), isLocal: false) { reply in
                 guard !isOver else { return }
                 answerCount += 1
-                // The reply 0 means that the keys have valid types but no elements yet. After it, the client no longer fails on a key of a
-                // wrong type. So on a client's first wait, pass 0 on only once every leader has replied 0 for its own keys. Pass any other
-                // reply on immediately.
+                // The reply 0 means that the shard's keys have valid types, but no elements yet. Once a client has got 0, a key of the
+                // wrong type no longer fails its command. So on its first wait, pass 0 on only after every shard has replied 0. Pass any
+                // other reply on immediately.
                 let isLast = reply != .outcome(.integer(0)) || part.wait?.hasWaited != false || answerCount == shardRequests.count
                 isOver = isLast
                 if answerCount == 1 { cancelWaitAtOtherShards(at: shards, besides: part.ordinal) }

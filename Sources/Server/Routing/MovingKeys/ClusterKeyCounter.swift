@@ -5,8 +5,8 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// Counts the keys of each shard, so that a key that moves meanwhile counts exactly once (docs/internals/moving-keys.md, "Counting
-/// keys").
+/// Counts the keys of each shard. A key that moves between shards during the count is counted exactly once (docs/internals/moving-keys.md,
+/// "Counting keys").
 struct ClusterKeyCounter {
     typealias Completion = (ServiceReply) -> Void
 
@@ -20,7 +20,7 @@ struct ClusterKeyCounter {
     let shardsInKeyMoveOrder: () -> [[Int]]
     let queryShard: (Query, _ ordinal: Int, @escaping Completion) -> Void
     let failure: Completion
-    /// Called with each shard's counts, by shard index. In an estimate, the element is nil for a shard that is handing keys over.
+    /// Called with each shard's counts, by shard index. If only an estimate was asked for, a shard that is handing keys over has nil.
     let success: ([KeyCounts?]) -> Void
 
     func count() {

@@ -5,8 +5,8 @@ import DecreeShardState
 import DecreeSharding
 
 extension KeyRoutes {
-    /// Tests whether the keys of the `doubted` shards can be read, with one read for each key range that involves one of them. `completion`
-    /// gets the doubted shards for which such a read did not succeed within `timeout`.
+    /// Tests whether the keys of the `doubted` shards are readable. It sends one test read for each key range that such a shard holds,
+    /// sends or receives. `completion` gets those `doubted` shards for which a read did not succeed within `timeout`.
     func findUnreadableShards(
         _ doubted: Set<ShardID>, within timeout: TimeSpan, _ clock: RouterClock, completion: @escaping (Set<ShardID>) -> Void
     ) {
@@ -33,13 +33,13 @@ extension KeyRoutes {
         if let arriving = route.movingKeysExecutor, !arriving.haveKeysArrived { return arriving.locateKeys(completion: completion) }
         guard let owner = route.ownersOldestFirst.last else { return completion(.keysElsewhere) }
         let inherited = unprobedInheritedRanges.filter { route.keys.contains($0.firstKey) }
-        // If there is no move of these keys to confirm, any answer from their shard is enough. The test read names no keys, so that no lock
-        // can delay it.
+        // If these keys have not moved between shards, any answer from their shard shows that they are readable. The test read names no
+        // keys, so that no lock can delay it.
         guard route.movingKeysExecutor != nil || !inherited.isEmpty else {
             return shardExecutor(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
         }
-        // Ask the owning shard whether it serves the keys. It may have lost all its replicas since the keys moved in, and be waiting to
-        // receive them again.
+        // Ask the owning shard whether it serves the keys. It may not: if it lost all its replicas after the keys moved in, it is waiting
+        // to receive them again.
         shardExecutor(owner).execute(.query(.transfers), isLocal: false) { [self] reply in
             guard let transfers = reply.decodedKeyTransfers else { return completion(reply) }
             unprobedInheritedRanges.removeAll { inherited.contains($0) && transfers.serves($0.firstKey) }
@@ -47,7 +47,7 @@ extension KeyRoutes {
         }
     }
 
-    /// For each shard that this node has not yet seen serving all its keys, the shard from which it receives them.
+    /// The source shard of each key move that this node has not seen finish, by the move's destination shard.
     var keyMoveSourceByDestination: [ShardID: ShardID] {
         routes.reduce(into: Dictionary(unprobedInheritedRanges.map { ($0.owningShard, $0.removedSourceShard) }) { $1 }) {
             sources, route in

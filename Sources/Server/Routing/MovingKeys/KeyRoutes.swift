@@ -8,9 +8,9 @@ import DecreeSharding
 /// Tells the router which executor to use for each key, even while keys move between shards and the cluster map changes. A *route* is a
 /// range of keys, with the shards that have held it or will hold it.
 ///
-/// `keyRangeExecutors` begins with one executor for each shard, at that shard's index in the cluster map (its *ordinal*). A shard into
-/// which others are merged has further executors, since its keys can still lie in several shards. Each of those is used until its keys are
-/// known to have arrived.
+/// `keyRangeExecutors` begins with one executor for each shard, at that shard's index in the cluster map (its *ordinal*). The target of a
+/// merge has an extra executor for each range that is merged into it, since those keys may still be in their old shard. An extra executor
+/// is used until its keys are known to have arrived.
 final class KeyRoutes {
     struct Route {
         let keys: KeyRange
@@ -30,14 +30,14 @@ final class KeyRoutes {
         let owningShard: ShardID
     }
 
-    /// The key ranges from removed shards that no test read has confirmed as readable yet. They need one, since their owner may have lost
-    /// all its replicas after the keys arrived.
+    /// The key ranges that came from since removed shards, and that no test read has found readable yet. The test is needed because a
+    /// range's new shard may have lost all its replicas after the keys arrived.
     var unprobedInheritedRanges: [InheritedKeyRange] = []
     /// The routes of all key ranges, sorted by key.
     private(set) var routes: [Route] = []
     private(set) var keyRangeExecutors: [any CommandExecutor] = []
-    /// For each shard, in the order of the cluster map: its routes if merges have given it several, and otherwise an empty slice. The last
-    /// of them uses the shard's own index in `keyRangeExecutors`.
+    /// The routes of each shard that has several because of merges, indexed like the shards of the cluster map. Other shards have an empty
+    /// slice. A shard's last route uses the executor at the shard's own index in `keyRangeExecutors`.
     private var routesByMergeTarget: [ArraySlice<Route>] = []
     /// Whether merges have given any shard several routes. If not, commands can skip the look-up in `routesByMergeTarget`.
     private var anyShardHasSeveralRoutes: Bool = false

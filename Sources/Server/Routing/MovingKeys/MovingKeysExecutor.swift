@@ -13,12 +13,12 @@ final class MovingKeysExecutor: CommandExecutor {
     /// on.
     private let ownerNamesNewestFirst: [String]
     private let leaderRoute: MovingKeysRoute
-    /// The route for reads from this node's own replicas. It asks those replicas where the keys are, since they can lag behind the leaders.
-    /// If it went by the leaders' answers, a local read could return older data than the one before it.
+    /// The route for reads from this node's own replicas. It locates the keys by asking those replicas, which can lag behind the leaders.
+    /// If it asked the leaders instead, a local read could return older data than the previous read did.
     private let localReadRoute: MovingKeysRoute
 
-    /// `holders` has one closure for each shard name, which returns that shard's executor. `earlier` are the executors that served these
-    /// keys under the previous cluster map. Their commands in flight finish before any new one is sent.
+    /// `holders` has one closure for each shard in `ownerNamesNewestFirst`, which returns that shard's executor. `earlier` are the
+    /// executors for these keys under the previous cluster map. No new command is sent until their commands in flight have finished.
     init(
         firstKey: [UInt8], ownerNamesNewestFirst: [String], holders: [() -> any CommandExecutor], earlier: [MovingKeysExecutor],
         timeMax: TimeSpan,
@@ -56,9 +56,9 @@ final class MovingKeysExecutor: CommandExecutor {
 
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {
-        // Commands on all keys go straight to the destination shard. No key appears twice: the destination hides the moving keys until it
-        // serves them, and the old shard hides them once it has handed them over. For a moment both local replicas can hide them, so a
-        // local read first waits until one of the two serves them.
+        // Commands on the whole keyspace go straight to the destination shard. They can't see a key twice: the destination hides the moving
+        // keys until it serves them, and the source hides them once it has handed them over. But this node's replicas of the two shards can
+        // briefly both hide them. So a local read first waits until one of the replicas serves the keys.
         case .query(.count), .query(.scan), .query(.randomKey):
             guard isLocal, !localReadRoute.haveKeysArrived else {
                 return destinationExecutor().execute(command, isLocal: isLocal, connection: connection, completion: completion)

@@ -12,7 +12,7 @@ import DequeModule
 /// refused ones are resent only after all commands in flight are answered, and later ones wait behind them. A refused command
 /// that a later one has overtaken fails instead.
 final class MovingKeysRoute {
-    /// The shard that was found to serve the keys, and the state of its splits and merges at that moment.
+    /// The shard that was found to serve the keys, with the state of its key moves (splits and merges) when it was asked.
     private struct KeyLocation: Equatable {
         let candidateShardIndex: Int
         let keyTransfers: KeyTransfers
@@ -56,10 +56,10 @@ final class MovingKeysRoute {
     /// The requests that have yet to be sent, or sent again, in the order of their arrival.
     private var waitingRequests: Deque<Request> = []
     private var lastArrivalNumber: UInt64 = 0
-    /// The number of commands in flight at a shard that serves the keys until they move on.
+    /// The number of commands in flight at a shard other than the destination, which serves the keys until it hands them over.
     private var requestsInFlight: Int = 0
-    /// How many routes from the previous cluster map still have unfinished commands for these keys. This route sends nothing until those
-    /// have finished.
+    /// How many routes that were built for the previous cluster map still have unfinished commands for these keys. This route sends nothing
+    /// until the count is 0.
     private var undrainedOldRouteCount: Int = 0
     private var isSendingWaitingRequests: Bool = false
     private var reorderingDetector = ReorderingDetector()
@@ -151,8 +151,8 @@ final class MovingKeysRoute {
     // MARK: Sending commands to the keys' old shard
 
     private func send(_ request: Request, to location: KeyLocation) {
-        // Do not resend a request that this shard has already refused, if its splits and merges have not progressed since. The shard still
-        // serves this route's keys, so the refusal was about some other key that a script uses.
+        // Do not resend a request to a shard that has already refused it, unless that shard's key moves have progressed since. The shard
+        // still serves this route's keys, so it must have refused because the request's script uses some other key.
         guard request.lastRefusingLocation != location else { return request.completion(.keysElsewhere) }
         guard !request.isOvertaken else { return request.completion(.failed(.overtakenDuringKeyMove)) }
         requestsInFlight += 1
@@ -205,8 +205,8 @@ final class MovingKeysRoute {
         candidateShards[holder].isProbeThrottled = true
         candidateShards[holder].executor().execute(.query(.transfers), isLocal: isForLocalReads) { [self] reply in
             guard holder < candidateShards.count else { return }
-            // A new shard whose split has not started yet claims to serve every key, although it has none. So trust `serves` only from the
-            // keys' original owner, or from a shard that has recorded an incoming move.
+            // A new shard claims to serve every key until its split starts, although it has none. So believe `serves` only if the shard is
+            // the keys' original owner, or has recorded that keys are moving in.
             if let transfers = reply.decodedKeyTransfers, holder == originalOwnerIndex || transfers.incoming != nil,
                 transfers.serves(firstKey)
             {

@@ -1,8 +1,8 @@
 import DecreeReplica
 import DecreeShardState
 
-/// Detects that a shard has accepted a connection's command after refusing an earlier one because the keys had moved away. That happens if
-/// the shard takes its keys back in between. Retrying the refused command would then apply it out of order.
+/// Detects commands that were reordered during a key move: a shard refuses a command because the keys have moved away, takes the keys back,
+/// and then accepts a later command of the same connection. Retrying the refused command would apply it out of order.
 struct ReorderingDetector {
     private struct Pipeline {
         var inFlightCount: Int = 0
@@ -20,8 +20,8 @@ struct ReorderingDetector {
 
     mutating func recordSend(of connection: ConnectionID) { pipelines[connection, default: Pipeline()].inFlightCount += 1 }
 
-    /// Records the reply to the command with this arrival number. Returns the number below which the connection's refused commands were
-    /// overtaken, or nil if none were. Replies come in any order, so the result is nil until the connection's last reply.
+    /// Records the reply to the command with this arrival number. After the connection's last outstanding reply, returns the number of its
+    /// last accepted command if that one has overtaken a refused command. Returns nil in all other cases.
     mutating func recordReply(_ reply: ServiceReply, to number: UInt64, of connection: ConnectionID) -> UInt64? {
         guard var pipeline = pipelines[connection] else { return nil }
         pipeline.inFlightCount -= 1

@@ -18,8 +18,8 @@ package struct ScanCursor: Hashable, Sendable {
 
     private static let shardOrdinalMax = 0x7FFF
     package static let rowIDMax: UInt64 = 1 << 48 - 1
-    /// How many shards use the plain encoding, with the shard's index in bits 48 and up. For a higher index, that cursor would reach 2^53,
-    /// and lose precision in clients that keep it as a double.
+    /// The lowest shard index that uses the high-shard encoding. The plain encoding puts the index in bits 48 and up. From this index on,
+    /// such a cursor would reach 2^53, and lose precision in clients that keep it as a double.
     private static let firstHighShardOrdinal = 32
     private static let highShardEncodingFlag: UInt64 = 1 << 47
     private static let highShardEncodingOrdinalMax = 0x3FF

@@ -16,8 +16,8 @@ struct ScanPageReader {
     let completion: (ServiceReply) -> Void
 
     private static let shardsPerPageMax: Int = 64
-    /// After this time, a page is returned as it is, instead of continuing into another shard. Each shard can cost a round trip, and some
-    /// clients wait only 2 s for a reply.
+    /// The time after which a page of `SCAN` is returned even if it is not full, instead of continuing into another shard. Each shard can
+    /// cost a round trip, and some clients wait only 2 s for a reply.
     private static let timeBudgetPerPage: TimeSpan = .milliseconds(1000)
 
     /// Reads from `cursor` on, shard by shard, until the page is full. A cursor that lies beyond the last shard ends the scan without an

@@ -20,9 +20,9 @@ struct DeferredWrites {
     private var writes: [CommandID: Write] = [:]
     private var lastWriteByConnection: [ConnectionID: CommandID] = [:]
     private let timeout: TimeSpan
-    /// The lowest id that was answered since the last `processTimeouts`, and when the latest answer came. An answer extends the timeouts of
-    /// the later writes of its session. Those can be long reads in the log, which a replica answers one by one, and which the leader can't
-    /// confirm as still waiting.
+    /// The lowest command id that was answered since the last `processTimeouts`, and the time of the latest answer. That progress extends
+    /// the timeouts of the session's later commands. They may be long reads in the log, which a replica answers one by one, and for which
+    /// the leader can't confirm that they are still waiting.
     private var lowestAnsweredSinceLastPoll: (id: CommandID, at: Instant)?
     /// When the leader is next asked for the outcomes of these writes.
     private(set) var nextOutcomePollAt: Instant = .distantFuture
@@ -32,14 +32,15 @@ struct DeferredWrites {
     var count: Int { writes.count }
     subscript(id: CommandID) -> PendingWrite? { writes[id]?.pendingWrite }
 
-    /// Returns the sequence number of the connection's last deferred write, or 0 if there is none. The connection's next write has to wait
-    /// only for that one, which in turn waits for any earlier write that a transaction blocks.
+    /// Returns the sequence number of the connection's last deferred write, or 0 if there is none. The connection's next write needs to
+    /// wait only for this write, because this write itself waits for the earlier ones that are blocked by a transaction.
     func lastSequence(of connection: ConnectionID, in session: SessionID) -> UInt64 {
         guard !writes.isEmpty, let last = lastWriteByConnection[connection], last.session == session else { return 0 }
         return last.sequence
     }
 
-    /// Whether the connection has a deferred write in another session. A new write can't refer to it, and so might overtake it.
+    /// Whether the connection has a deferred write in a session other than `session`. A new write can't name that write as its predecessor,
+    /// and so might overtake it.
     func hasWrite(of connection: ConnectionID, outside session: SessionID?) -> Bool {
         !writes.isEmpty && connection.isRealClientConnection && lastWriteByConnection[connection].map { $0.session != session } == true
     }
@@ -67,7 +68,6 @@ struct DeferredWrites {
         return write
     }
 
-    /// Removes all writes, and returns their completions.
     mutating func removeAll() -> [Completion] { writes.keys.sorted().compactMap { remove($0)?.completion } }
 
     /// Records an outcome of a deferred write. If the outcome is final, removes the write and returns its completion for the caller to
@@ -87,8 +87,9 @@ struct DeferredWrites {
         return nil
     }
 
-    /// Removes the writes that the leader has not confirmed as still waiting for a whole `timeout`. Returns the remaining writes (`open`),
-    /// those that have waited so long that they should be cancelled (`overdue`), and the completions of the removed ones (`lost`).
+    /// Removes the writes that have timed out: for a whole `timeout`, the leader has not confirmed that they are still waiting. `lost` has
+    /// their completions. `open` has the ids of the remaining writes, and `overdue` those of them that should be cancelled for waiting too
+    /// long.
     mutating func processTimeouts(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
         let ids = writes.keys.sorted()
         if let (answered, time) = lowestAnsweredSinceLastPoll.take() {
@@ -105,8 +106,9 @@ struct DeferredWrites {
 }
 
 extension Query {
-    /// This query as a read-only transaction, which can be put into the log to wait there until its locked keys are released. Nil if the
-    /// query has to be retried instead: a read that does not name its keys would block all writes, and `WATCH` must reach the leader.
+    /// This query as a read-only transaction, which can be put into the log to wait there until its keys are unlocked. Nil if the query
+    /// can't wait in the log, and has to be retried instead. That applies to `WATCH`, which must reach the leader, and to a read that does
+    /// not name its keys, which would block all writes.
     var asReadOnlyTransaction: Transaction? {
         switch self {
         case .get: Transaction(conditions: [], commands: [.query(self)])
@@ -118,7 +120,7 @@ extension Query {
         }
     }
 
-    /// Converts the reply to the transaction that stood in for this query in the log (`asReadOnlyTransaction`) into the query's own reply.
+    /// Extracts this query's reply from the reply to its `asReadOnlyTransaction`.
     func reply(fromTransactionReply reply: ServiceReply) -> ServiceReply {
         if case .transaction = self { return reply.withIndeterminateAsUnavailable }
         return if case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first { .outcome(first) } else {

@@ -11,8 +11,8 @@ struct LeaderSearch {
     private enum LeaderInfoSource {
         /// This node's replica is a member of the group, and reports who leads.
         case localReplica
-        /// This node's replica is missing or no member, so the client tries the other nodes in turn. `lastConfirmedLeader` is the last node
-        /// that answered as the leader, and until when retries keep going to it.
+        /// This node has no replica that is a member of the group, so the client tries the other nodes in turn. `lastConfirmedLeader` has
+        /// the last node that answered as the leader, and the time until which retries keep going to that node.
         case askingPeers(lastConfirmedLeader: (node: NodeID, until: Instant)?)
     }
 
@@ -33,18 +33,18 @@ struct LeaderSearch {
     var isAskingPeers: Bool { if case .askingPeers = leaderInfoSource { true } else { false } }
 
     /// Records the leader that this node's replica reports. Returns true if the client has to resend its commands, as after a change of
-    /// leader. If the replica is no member of the group and knows no leader, the search starts with the first peer.
+    /// leader. If the replica is not a member of the group and knows no leader, the search starts with the first peer.
     mutating func recordLeaderFromLocalReplica(_ named: NodeID?, isNotMember: Bool) -> Bool {
         let isSourceNew = isNotMember != isAskingPeers
         if isSourceNew { leaderInfoSource = isNotMember ? .askingPeers(lastConfirmedLeader: nil) : .localReplica }
         guard isSourceNew || named != leaderNamedByLocalReplica || isNotMember && presumedLeader == nil else { return false }
         leaderNamedByLocalReplica = named
-        // If the local replica has just joined or left the group, resend even if the leader is the same. A replica that has gone may have
-        // had unanswered reads of this client.
+        // If the local replica has just joined or left the group, return true even if the leader is the same. The client has to resend,
+        // since reads that it sent to a departed replica will never be answered.
         return switchLeaderIfDifferent(named ?? (isNotMember ? peers.first : nil)) || isSourceNew
     }
 
-    /// Makes `next` the node to which commands are sent. Returns true if that was another node before.
+    /// Makes `next` the node to which commands are sent. Returns true if this has changed the presumed leader.
     mutating func switchLeaderIfDifferent(_ next: NodeID?) -> Bool { exchange(&presumedLeader, with: next) != next }
 
     mutating func confirmLeaderFromMessage(_ message: ServiceMessage, from sender: NodeID, at now: @autoclosure () -> Instant) {
@@ -53,8 +53,8 @@ struct LeaderSearch {
         }
     }
 
-    /// Whether this is a late `notLeader` refusal from a node that was tried earlier. The caller ignores such a refusal. Otherwise it would
-    /// move on before the node now being tried has answered, and might skip the leader.
+    /// Whether `refusal` is a late `notLeader` answer from a node that was tried earlier. The caller ignores such an answer. Acting on it
+    /// would abandon the node that is being tried now, which might be the leader.
     func isStaleRefusal(_ refusal: Refusal, of sender: NodeID) -> Bool {
         isAskingPeers && sender != presumedLeader && refusal == .notLeader(nil)
     }

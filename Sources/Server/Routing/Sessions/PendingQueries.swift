@@ -86,9 +86,9 @@ final class PendingQueries {
         sendReadyQueries(pipeline)
     }
 
-    /// Sends the pipeline's unsent queries, up to the first one that goes to another replica than the queries in flight. So a query for the
-    /// local replica waits until the leader has answered the earlier ones. Sending it to the leader as well would keep a busy connection
-    /// from ever returning to local reads.
+    /// Sends the pipeline's unsent queries, and stops at the first one that is meant for a different replica than the queries in flight. So
+    /// a query for the local replica waits until the leader has answered the earlier ones. If it were sent to the leader too, a busy
+    /// connection would never return to local reads.
     private func sendReadyQueries(_ pipeline: PendingQuery.ConnectionPipeline) {
         invariant(pipeline.queriesInFlight <= pipeline.queries.count, "only a pipeline's unanswered queries count as in flight")
         while pipeline.queriesInFlight < pipeline.queries.count {
@@ -120,8 +120,9 @@ final class PendingQueries {
         }
     }
 
-    /// Sends the pipeline's next queries, and drops the pipeline once it is empty. If the answer to its first query was discarded as out of
-    /// order, all its queries are sent again. Otherwise the later ones could return older data than the first one's new answer.
+    /// Sends the pipeline's next queries, and drops the pipeline once it is empty. If the first query has to be resent because its answer
+    /// came out of order, all later queries are resent too. Their answers could otherwise show older data than the first query's new
+    /// answer.
     private func advancePipeline(_ pipeline: PendingQuery.ConnectionPipeline) {
         if pipeline.queriesInFlight > 0, pipeline.queries[0].lastSend == nil {
             pipeline.acceptedAnswerCount &+= 1
@@ -176,9 +177,9 @@ final class PendingQueries {
 
     // MARK: Queries that find their keys locked
 
-    /// Handles a query that has found its keys locked, by passing it to `log` as a transaction that waits in the shard's log for the locks.
-    /// The queries after it follow, up to the first one that can't take that form. The rest of the pipeline pauses until those are
-    /// answered. If `first` itself can't take that form, the pipeline pauses for `retryDelay` and tries again.
+    /// Pauses a pipeline whose query `first` has found its keys locked. That query and those after it are passed to `log` as read-only
+    /// transactions, which wait for the locks in the shard's log. From the first query that has no `asReadOnlyTransaction` on, the rest
+    /// wait here until those are answered. If `first` itself has none, the whole pipeline is retried after `retryDelay`.
     func pauseForLockedKeys(at first: PendingQuery, retryDelay: TimeSpan, log: (Transaction, @escaping ShardClient.Completion) -> Void) {
         guard first.query.asReadOnlyTransaction != nil || timing.now < first.arrivedAt + requestTimeout else {
             return finish(first, with: .failed(.busy("long commands keep keys of shard \(clientErrors.shardName) locked; try again")))

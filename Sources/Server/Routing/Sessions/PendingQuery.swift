@@ -13,8 +13,9 @@ final class PendingQuery {
         var queriesInFlight = 0
         /// The replica that gave the last accepted answer.
         var lastAnsweringReplica: NodeID?
-        /// Rises with each accepted answer. Each request carries the counter in its token, which the answer echoes. If an answer echoes the
-        /// present value, its query was sent after the last accepted answer, so it can't show older data than that one.
+        /// A counter of accepted answers, used to reject stale ones. Each request's token includes the counter, and the answer echoes the
+        /// token. An answer with the current value belongs to a query that was sent after the last accepted answer, so its data can't be
+        /// older.
         var acceptedAnswerCount: UInt16 = 0
         /// How many of this pipeline's queries are still waiting for locked keys. `pausedQueries` are sent once this is 0.
         var queriesAwaitingLocks = 0
@@ -23,22 +24,22 @@ final class PendingQuery {
         init(connection: ConnectionID) { self.connection = connection }
     }
 
-    /// A request token matches an answer to its query. This many low bits of the token hold the query's number, and the bits above them
-    /// hold the pipeline's `acceptedAnswerCount`.
+    /// How many low bits of a request token hold the query's number. The higher bits hold the pipeline's `acceptedAnswerCount`. The token
+    /// is sent with a query and echoed in its answer.
     static let queryNumberBitsInToken: UInt64 = 48
 
     let query: Query
     let pipeline: ConnectionPipeline
     let arrivedAt: Instant
     let completion: ShardClient.Completion
-    /// The number under which `PendingQueries` stores the query. After waiting for locked keys, a query gets a new number and a new
-    /// deadline, since the stored queries have to ascend in both.
+    /// The number under which `PendingQueries` stores the query. A query that is queued again after waiting for locked keys gets a new
+    /// number and a new deadline, because that queue is sorted by both.
     var queryNumber: UInt64 = 0
     var deadline: Instant = .distantFuture
     /// Whether the query goes to this node's replica, which holds a read lease, instead of to the leader.
     var usesReadLease = false
-    /// The pipeline's `acceptedAnswerCount` when this query was queued. Resends to the replica that answered last put this value into the
-    /// request token. The token then stays the same, so a replica that is still executing the query does not start over.
+    /// The pipeline's `acceptedAnswerCount` when this query was queued. It goes into the request token when the query is resent to the
+    /// replica that answered last. That keeps the token unchanged, so a replica that is still executing the query does not start over.
     var answerCountWhenQueued: UInt16 = 0
     /// To which replica, with which request token and when the query was last sent. Nil if it has yet to be sent, or if the answer was
     /// discarded as out of order.

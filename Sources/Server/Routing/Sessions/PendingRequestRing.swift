@@ -4,16 +4,16 @@ import DequeModule
 /// A queue of requests that wait for an answer, numbered consecutively. They can be removed in any order, and the lowest unanswered number
 /// is known without a search.
 struct PendingRequestRing<Element> {
-    /// `cells` may have this many more answered requests than unanswered ones. Beyond that, the unanswered ones move to `stragglers`, so that
-    /// memory does not grow while one request waits and others pass it.
+    /// The most by which the answered (nil) elements of `cells` may outnumber the unanswered ones. Beyond that, the unanswered requests
+    /// move to `stragglers`, so that one slow request can't make `cells` grow without bound.
     private static var answeredCellsMax: Int { 4096 }
 
     /// The number of the oldest unanswered request, or `nextNumber` if there is none.
     private(set) var lowestUnansweredNumber: UInt64
-    /// One cell for each number from `firstCellNumber` on. It is nil if the request was answered out of order.
+    /// The requests from `firstCellNumber` on, in the order of their numbers. An element is nil if its request has been answered.
     private var cells: Deque<Element?> = []
     private var firstCellNumber: UInt64
-    /// The unanswered requests below `firstCellNumber`, ascending.
+    /// Old unanswered requests that were moved out of `cells` to keep it short, in ascending order. All are below `firstCellNumber`.
     private var stragglers: Deque<(number: UInt64, element: Element)> = []
     private(set) var unansweredCount: Int = 0
 

@@ -14,8 +14,8 @@ final class PendingWrite {
     /// The size of the encoded command when it was last sent.
     var encodedByteCount: Int = 0
     var lastSentAt: Instant = .zero
-    /// The sequence number of the same connection's earlier write, which has to be applied before this one, or 0 if there is none. Nil if
-    /// the write instead waits for the previous write of the whole session.
+    /// The sequence number of the write that has to be applied before this one: the previous write of the same connection, or 0 if there is
+    /// none. Nil if this write instead has to follow the session's previous write, from whichever connection.
     var predecessorSequence: UInt64?
     /// Whether the leader has reported that the write is in its queue. It is reset whenever all unanswered writes are sent again.
     var isQueuedAtLeader: Bool = false
@@ -44,8 +44,8 @@ final class PendingWrite {
         return .procedure(procedure)
     }
 
-    /// Converts the log's outcome into the one that the client expects. The leader runs a long transaction as a procedure, and the real
-    /// outcome is then encoded inside the procedure's reply.
+    /// Converts the outcome of the log entry into the outcome that the client expects. They differ for a long transaction, which the leader
+    /// runs like a script: the transaction's outcome is then encoded inside the script's reply.
     func clientOutcome(from logged: Outcome) -> Outcome {
         guard case .value(let reply?) = logged, isPlainTransaction else { return logged }
         return Procedure.outcome(inReply: reply) ?? .failed(.alreadyAnswered)

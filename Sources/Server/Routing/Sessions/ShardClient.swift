@@ -14,10 +14,10 @@ final class ShardClient {
     private static let congestionThresholdBytes: Int = 128 << 10
     /// The lowest bandwidth assumed for the link to the leader, used to estimate how long writes can be in transit.
     private static let slowLinkBytesPerMillisecond: Int = 200
-    /// The delay before a retry after a refusal.
     private static let retryDelayAfterRefusal = TimeSpan.milliseconds(10)
-    /// While the leader keeps reporting the oldest write as queued, that write's timeout is extended, by at most this many request
-    /// timeouts. The leader itself gives up on locked keys sooner, with an error that says that nothing happened.
+    /// The longest extension of a write's timeout, as a multiple of the request timeout. The oldest write's timeout is extended while the
+    /// leader reports that write as queued. A write that waits for locked keys is failed sooner by the leader, with an error that says that
+    /// nothing happened.
     private static let queuedWriteTimeoutMultiplier: Int64 = 12
 
     private enum Session {
@@ -26,8 +26,8 @@ final class ShardClient {
         /// The `openSession` command is in flight. No other write is sent until it is answered.
         case opening(SessionID)
         case open(SessionID)
-        /// The session has expired. Before it is replaced, the client waits up to `until` for the refusal of each write in flight, since a
-        /// refused write is safe to retry. Nothing is sent meanwhile.
+        /// The session has expired, and nothing is sent. The client replaces the session once the shard has refused every write in flight,
+        /// or at `until`. It waits for the refusals because only a refused write is known to be safe to retry.
         case expired(SessionID, until: Instant)
 
         var id: SessionID? {
@@ -58,34 +58,36 @@ final class ShardClient {
     /// Whether an idle session is renewed by keep-alive commands. If not, it expires, and the next write opens another one.
     var keepsIdleSessionAlive: Bool = true
     private var pendingWrites = PendingRequestRing<PendingWrite>()
-    /// A batch of writes that share one log entry is a single element of `pendingWrites`. This counts each batch's writes beyond the first,
-    /// so that `unansweredWriteCount` includes them.
+    /// The number of unanswered writes that `pendingWrites` does not count, because it stores a batch of writes that share a log entry as
+    /// one element. `unansweredWriteCount` adds this number.
     private var extraBatchedWriteCount = 0
     private var sendPass = WriteSendPass(from: 1)
     /// The most writes that may be in flight, not counting those that the leader has reported as queued. A leader that refuses one write
     /// also refuses all later ones, which then have to be sent again. So a refusal halves this window, and each answer widens it by one.
     private var sendWindow = UInt64.max
-    /// The sequence numbers of the last `keepSession` that was queued, and of the last that was answered. Each tells the shard which earlier
-    /// writes are unanswered, and the shard then stores no outcomes for the others.
+    /// The sequence numbers of the last queued and the last answered keep-alive (`keepSession`). A keep-alive lists the earlier writes that
+    /// are still unanswered, so that the shard can discard the stored outcomes of all others.
     private var lastKeepAliveSequences: (queued: UInt64, answered: UInt64) = (0, 0)
     private var lastSentAt = Instant.zero
-    /// When an answer last removed the write at the front of `pendingWrites`. No write times out until a full request timeout after this,
-    /// so that writes do not fail in a backlog that is making progress.
+    /// When the oldest pending write was last answered. No write times out until a full request timeout after this time, so that writes do
+    /// not fail in a backlog that is making progress.
     private var lastWriteProgressAt = Instant.zero
     /// When the leader last reported that the oldest write is still in its queue. No write times out until a full request timeout after
-    /// this.
+    /// this time.
     private var lastStillQueuedReportAt = Instant.zero
     private var deferredWrites: DeferredWrites
     let pendingQueries: PendingQueries
     private var retryAt: Instant?
     /// Nothing is resent before this time: overdue writes may still be in transit on a slow link, and copies would only add delay.
     private var resendPostponedUntil = Instant.zero
-    /// Whether the connection to the leader has closed since all writes were last sent. If so, none of them can still be in transit.
+    /// Whether the connection to the leader has closed since the pending writes were last resent. If so, none of them can still be in
+    /// transit.
     private var hasLeaderStreamClosed: Bool = false
     /// The connections whose writes the next retry resends. Nil means all connections.
     private var connectionsToRetry: Set<ConnectionID>?
-    /// Whether a retry may resend only the refused connections' writes. That is safe once this leader has refused a transaction as too
-    /// long, because only then does it keep track of later writes during a retry (`SessionOrder`).
+    /// Whether a retry may resend only the writes of the connections that were refused, instead of all writes. This becomes safe once the
+    /// current leader has refused a transaction as too long. Only from then on does the leader track later writes during a retry (see
+    /// `SessionOrder`).
     private var allowsPartialRetries: Bool = false
     /// Whether the leader has refused a write for lack of disk space since the last retry.
     private var leaderReportedDiskFull: Bool = false
@@ -218,8 +220,8 @@ final class ShardClient {
         sendPendingWrites()
         pendingQueries.leader = leader
         pendingQueries.resendAll()
-        // An expired session is replaced only by the retry timer, which this function has just cleared. The session sends nothing, so no
-        // refusal would set the timer again.
+        // Restart the retry timer, which this function has just cleared, because only that timer replaces an expired session. Nothing else
+        // would restart it: an expired session sends nothing, and so gets no refusals.
         if case .expired = session { scheduleRetry() }
     }
 
@@ -227,8 +229,8 @@ final class ShardClient {
         sendPass.advanceSendWindowStart(in: pendingWrites)
         guard sendPass.nextSequenceToSend < pendingWrites.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
         let now = timing.now
-        // The shard stores the outcomes of all writes from `base` on, but at most `Sessions.outcomesMax` for a session. So send no write
-        // that is further ahead than that.
+        // The shard stores the outcome of every write from `base` on, but at most `Sessions.outcomesMax` for each session. So send only
+        // that many writes beyond `base`.
         let base = max(pendingWrites.lowestUnansweredNumber, lastKeepAliveSequences.answered)
         let end = min(pendingWrites.nextNumber, base + UInt64(Sessions.outcomesMax))
         while sendPass.nextSequenceToSend < end,
@@ -248,7 +250,8 @@ final class ShardClient {
             var mutation = write.mutationForNextAttempt
             if write.isSessionKeepAlive, number > pendingWrites.lowestUnansweredNumber {
                 mutation = .keepSession(unanswered: Array(pendingWrites.unansweredNumbers.prefix { $0 < number }))
-                // Mark the keep-alive as unordered, so that `handleLostSession` infers nothing about the other writes from its refusal.
+                // Give the keep-alive no predecessor. If it is refused, `handleLostSession` then does not conclude that the later writes
+                // were not applied either.
                 write.predecessorSequence = 0
             }
             lastSentAt = now
@@ -307,8 +310,9 @@ final class ShardClient {
         }
     }
 
-    /// Whether the command requests a transaction's locks. Only the leader's answer to such a request counts. This node's replica can grant
-    /// the locks before the leader does, and the leader would then treat the prepare that follows as one without locks.
+    /// Whether the command requests a transaction's locks. Only the leader's answer to such a request is accepted. The local replica may
+    /// apply the request before the leader does. If its answer were accepted, the prepare could reach the leader before the locks exist
+    /// there.
     private func isLockRequest(_ id: CommandID) -> Bool {
         (deferredWrites[id] ?? (id.session == session.id ? pendingWrites[id.sequence] : nil))?.isLockRequest == true
     }
@@ -322,17 +326,16 @@ final class ShardClient {
             handleLostSession(at: sequence)
             scheduleRetry()
         case .failed(.outOfOrder), .failed(.sessionFull), .failed(.takesLong):
-            // Count the first refusal of a long transaction as progress. Each such refusal takes the shard some time, and the writes queued
-            // behind many of them must not time out.
+            // Count the first refusal of a long transaction as progress, which extends the write timeouts. Each such refusal takes the
+            // shard some time, and writes that are queued behind many long transactions must not time out.
             if outcome == .failed(.takesLong), !exchange(&write.wasRefusedAsLongRunning, with: true) { lastWriteProgressAt = timing.now }
             if outcome == .failed(.sessionFull), pendingWrites.hasGaps, pendingWrites[lastKeepAliveSequences.queued] == nil {
                 queueSessionKeepAlive()
             }
             if outcome == .failed(.takesLong) { allowsPartialRetries = true }
-            // Send again. If a transaction was too long, the leader now runs it by itself. Resending everything makes space in a
-            // session whose store of outcomes is full, since each command tells the shard which outcomes it can drop.
-            // `possiblyAppliedSendCount` is not decremented: both the leader and this node's replica can report this failure, which would
-            // count it twice.
+            // Retry. The leader runs a transaction that was too long like a script this time. If the session's store of outcomes was full,
+            // resending all writes frees space, since each command tells the shard which outcomes it can drop. Do not decrement
+            // `possiblyAppliedSendCount`: both the leader and the local replica can report this failure, so it could be decremented twice.
             sendPass.skipResendBelowSequence = 0
             scheduleRetry(onlyFor: allowsPartialRetries && outcome != .failed(.sessionFull) ? write.connection : nil)
         case .failed(.deferred):
@@ -365,8 +368,8 @@ final class ShardClient {
         deferredWrites.recordOutcome(outcome, of: id, at: timing.now)?(.outcome(write.clientOutcome(from: outcome)))
     }
 
-    /// Asks the leader for the outcomes of the writes that wait in its log, since the messages with those outcomes can get lost. Also fails
-    /// the writes that the leader no longer reports as waiting, and asks to cancel those that have waited too long.
+    /// Asks the leader for the outcomes of the deferred writes (logged, but not executed yet), since the messages with those outcomes can
+    /// get lost. Also fails the writes that the leader no longer reports as waiting, and asks to cancel those that have waited too long.
     private func pollDeferredWriteOutcomes() {
         let (open, overdue, lost) = deferredWrites.processTimeouts(at: timing.now)
         for completion in lost { completion(.failed(clientErrors.indeterminate)) }
@@ -425,9 +428,9 @@ final class ShardClient {
         }
     }
 
-    /// Handles a write that was refused because its session is expired or unknown. In general, the client can't tell which writes were
-    /// applied before the expiry. But if this was the write's only unrefused send, it was not applied, and neither were the writes that
-    /// have to follow it. Those are safe to retry in a new session.
+    /// Handles a write that was refused because its session is expired or unknown. If another copy of the write was sent and not refused,
+    /// that copy may have been applied before the expiry. Otherwise the write was certainly not applied, and neither were the writes that
+    /// must follow it, so they are safe to retry in a new session.
     private func handleLostSession(at sequence: UInt64) {
         guard let refused = pendingWrites[sequence], let id = session.id else { return }
         let mayBePassed = refused.predecessorSequence != nil
@@ -488,7 +491,8 @@ final class ShardClient {
     /// Handles a `notLeader` refusal: switches to the node that it names, or else retries later.
     ///
     /// A node that does not lead refuses every command that it was sent. Only the first of those refusals changes the presumed leader and
-    /// resends the commands. If each did, the commands would bounce between nodes forever, and be appended to the log each time.
+    /// resends the commands. If every refusal did so, the commands would bounce between nodes forever, and be appended to the log each
+    /// time.
     private func followLeaderHint(_ hint: UInt16?) {
         guard let named = leaderSearch.leaderToFollow(fromHint: hint) else { return scheduleRetry() }
         if leaderSearch.switchLeaderIfDifferent(named) { handleLeaderChange() }
@@ -507,7 +511,7 @@ final class ShardClient {
     var nextTickAt: Instant {
         var deadline = min(
             min(retryAt ?? .distantFuture, nextWriteTimeoutAt), min(deferredWrites.nextOutcomePollAt, pendingQueries.nextTickAt))
-        // Leave `resendDueAt` out while a retry is scheduled. `tick` ignores it then, so it would stay in the past and wake the event
+        // Ignore `resendDueAt` while a retry is scheduled, as `tick` does. Otherwise that time would stay in the past, and wake the event
         // loop endlessly.
         if retryAt == nil { deadline = min(deadline, max(resendDueAt, resendPostponedUntil)) }
         return min(deadline, nextKeepAliveAt)
@@ -577,15 +581,16 @@ final class ShardClient {
             resendPostponedUntil = oldest.lastSentAt + min(transit, requestTimeout / 5 * 3)
             guard now >= resendPostponedUntil else { return }
         }
-        // Shrink the send window only if enough bytes are in flight to suggest congestion. Otherwise a small window would only hold other
-        // connections' writes behind a slow pipeline, since a session sends in order.
+        // Shrink the send window only if so many bytes are in flight that congestion is likely. Without congestion, a smaller window would
+        // only make other connections' writes wait behind one slow pipeline, since a session sends its writes in order.
         if byteCount(of: sent) > Self.congestionThresholdBytes { shrinkSendWindow() }
         leaderSearch.skipUnresponsiveLeader()
         resendAll()
     }
 
-    /// After the leader has reported a full disk, fails all writes that need disk space and are not in flight. The leader would refuse them
-    /// one by one, each at the cost of a retry. Scripts and transactions that the leader runs are spared, since they may need no space.
+    /// Fails the writes that need disk space and are not in flight, after the leader has reported a full disk. The leader would otherwise
+    /// refuse them one by one, with a retry for each. Scripts and other procedures are not failed, since they may turn out to need no
+    /// space.
     private func failWritesThatNeedDiskSpace() {
         for number in pendingWrites.unansweredNumbers {
             guard let write = pendingWrites[number], write.possiblyAppliedSendCount == 0, write.procedure == nil,

@@ -3,21 +3,22 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// One pass of sending a session's unanswered writes to the leader. Order is enforced twice. Each message names the message sent before it,
-/// and a leader refuses it unless it has accepted that one. Each logged command also names an earlier write, and replicas apply the command
-/// only after that write.
+/// The state of one pass in which a session's unanswered writes are sent to the leader. Their order is enforced in two places. The leader
+/// accepts a message only if it has accepted the previous one, whose number the message carries. Replicas apply a logged command only after
+/// its predecessor, whose number the command carries.
 struct WriteSendPass {
     private static let initialPruneThreshold: Int = 1024
 
     /// The sequence number of the first write that this pass has not sent.
     var nextSequenceToSend: UInt64
-    /// The leader accepted the writes below this sequence number before it refused one as busy, so this pass skips them. Sending them twice
-    /// would do harm if the session then expired: the client could no longer tell whether they were applied.
+    /// This pass does not resend writes below this sequence number, because the leader accepted them before it refused a later one as busy.
+    /// A second copy would do harm if the session then expired: the client could no longer tell whether the write was applied.
     var skipResendBelowSequence: UInt64
-    /// Set if this pass resends only the writes of `connections`. Other connections' writes below `sentBelow` were already sent.
+    /// Non-nil if this pass resends only the writes of `connections`. It then skips the other connections' writes below the sequence number
+    /// `sentBelow`, which were already sent.
     private var partialResend: (connections: Set<ConnectionID>, sentBelow: UInt64)?
-    /// The sequence number from which writes count against the limit on writes in flight. All earlier writes are answered, or the leader
-    /// has reported them as queued.
+    /// The sequence number at which the send window begins. Earlier writes do not count as in flight, because they are answered or the
+    /// leader has reported them as queued.
     private(set) var sendWindowStartSequence: UInt64
     /// The sequence number of the write that was sent last, or 0.
     private var lastSentSequence: UInt64 = 0
@@ -38,7 +39,7 @@ struct WriteSendPass {
         return next
     }
 
-    /// Whether the leader has the write already, so that this pass does not send it.
+    /// Whether this pass leaves the write out, because an earlier pass has already sent it to the leader.
     func shouldSkip(_ write: PendingWrite, at number: UInt64) -> Bool {
         guard write.possiblyAppliedSendCount > 0 else { return false }
         return number < skipResendBelowSequence
@@ -53,8 +54,8 @@ struct WriteSendPass {
         nextSequenceToSend = max(nextSequenceToSend, writes.lowestUnansweredNumber)
     }
 
-    /// Records the write at `nextSequenceToSend` as sent. Returns two sequence numbers, each 0 if there is none. `message` is that of the
-    /// write sent just before. `command` is that of the write which replicas have to apply before this one.
+    /// Records the write at `nextSequenceToSend` as sent. Returns the sequence numbers of its two predecessors, or 0 for none. `message` is
+    /// the write that was sent just before it, and `command` is the write that replicas have to apply before it.
     ///
     /// Writes of different connections can overtake each other, so `command` is the previous write of the same
     /// connection. For the steps of a two-phase commit it is always 0, since their coordinator awaits each answer.
@@ -71,7 +72,8 @@ struct WriteSendPass {
         nextSequenceToSend += 1
         write.predecessorSequence = nil
         let message = lastSentSequence
-        // The leader may have applied a skipped write meanwhile, and would then refuse a message that names it.
+        // Do not make a skipped write the predecessor of the next message. The leader may have applied that write meanwhile, and would then
+        // refuse the message.
         if partialResend == nil || !shouldSkip(write, at: number) { lastSentSequence = number }
         guard write.completion != nil else { return (message, 0) }
         if case .twoPhase = write.mutation {

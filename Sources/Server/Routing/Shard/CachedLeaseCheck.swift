@@ -1,8 +1,8 @@
 package import DecreeReplica
 
-/// The cached result of checking that this node holds a lease for reading a shard locally, so that a connection need not check for each
-/// read. It is valid only for requests that arrived before the check. So the connection drops it when more requests arrive, and after any
-/// command that was not a read answered directly under the lease.
+/// The cached result of checking that this node holds a lease for reading a shard locally. It saves a connection from checking before every
+/// read. The result is valid only for requests that arrived before the check. So the connection discards it when more requests arrive, and
+/// after any command other than a read under this lease.
 package struct CachedLeaseCheck {
     /// The index in `Router.keyRangeExecutors` of the key range for which the lease was checked.
     let routerExecutorIndex: Int

@@ -4,13 +4,14 @@ import DecreeReplica
 import DecreeShardState
 import DecreeSharding
 
-/// Holds back commands that need a higher feature level than the shard is known to have, while it asks the leader for the level. A leader
-/// of the previous release would mishandle them. Their connections' later commands wait too. Below `FeatureLevel.floor`, writes wait
-/// until the leader has raised the level.
+/// Holds back commands that need a higher feature level than the shard is known to have, and asks the leader for the current level. A
+/// leader that runs the previous release would mishandle such commands. Later commands of the same connections wait too. While the level is
+/// below `FeatureLevel.floor`, writes wait for the leader to raise it.
 final class FeatureLevelGate {
     private typealias HeldCommand = (command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)
 
-    /// The delay between queries for the level. It is short, since a new leader raises the level to `FeatureLevel.floor` immediately.
+    /// The delay before the leader is asked for the feature level again. It is short, since a new leader raises the level to
+    /// `FeatureLevel.floor` immediately.
     private static let retryDelay = TimeSpan.milliseconds(50)
 
     private unowned let clients: ShardClients

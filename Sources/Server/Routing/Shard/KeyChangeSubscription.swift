@@ -17,8 +17,8 @@ struct KeyChangeSubscription {
     }
 
     private let stalenessMax: TimeSpan
-    /// When Redis clients with client-side caching have to be told to empty their caches, unless the publishing node is heard from first.
-    /// Nil while the subscription is off.
+    /// The deadline for the next message from the publishing node. If it passes, Redis clients with client-side caching are told to empty
+    /// their caches. Nil while the subscription is off.
     private var clientCacheFlushDeadline: ClientCacheDeadline?
     private var publisherNode: NodeID?
     private var lastRenewedAt = Instant.zero
@@ -45,8 +45,8 @@ struct KeyChangeSubscription {
     /// Returns true if no change report has come for so long that Redis clients have to be told to empty their client-side caches.
     mutating func takeDueClientCacheFlush(at now: Instant) -> Bool { clientCacheFlushDeadline?.rearmIfExpired(at: now) ?? false }
 
-    /// If it is time to subscribe or to renew, returns the node to send that request to, and otherwise nil. `hasLost` is true if the
-    /// previous publisher has timed out, so that changes may have been missed. `peers` must not be empty.
+    /// Returns the node to which a subscription request or renewal is due now, or nil if none is due. `hasLost` is true if the previous
+    /// publisher has timed out, so that changes may have been missed. `peers` must not be empty.
     mutating func takeDueRenewal(among peers: [NodeID], at now: Instant) -> (node: NodeID, hasLost: Bool)? {
         guard isEnabled, now >= lastRenewedAt + Self.renewalInterval else { return nil }
         lastRenewedAt = now
@@ -61,8 +61,8 @@ struct KeyChangeSubscription {
         return (next, lastMessageNumber != nil)
     }
 
-    /// Handles a publisher's message, and returns the changes to report to Redis clients. `changes` is nil if any key may have changed.
-    /// `number` rises by one with each message that has changes, and stays the same in an empty one, so a gap shows a lost message.
+    /// Handles a message from the publishing node, and returns the changes to report to Redis clients. `changes` is nil if any key may have
+    /// changed. `number` counts the publisher's non-empty messages, so a gap in it reveals a lost message.
     mutating func handlePublisherMessage(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> Update {
         guard isEnabled, node == self.publisherNode else { return .none }
         clientCacheFlushDeadline?.postpone(knownFreshAt: now)

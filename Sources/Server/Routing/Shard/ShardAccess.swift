@@ -17,8 +17,8 @@ package final class ShardAccess {
     package private(set) var localReplicaServer: ShardServer?
     private let serverSendHook: ServerSendHook
     private var reportsKeyChanges = false
-    /// Whether reads that would use the local replica go to the leader instead. That holds from the closing of a replica until the next one
-    /// has caught up.
+    /// Whether reads that would use the local replica go to the leader instead. It is true from the time a replica is closed until the next
+    /// replica has caught up.
     private var forwardsLocalReadsToLeader = false
     /// While a replica is closed in order to be reopened, the last slot that it had applied. Otherwise nil. The reopened replica skips the
     /// keyspace events up to this slot, since they have been reported already.
@@ -75,8 +75,8 @@ package final class ShardAccess {
         appliedSlotAtReplicaClose = isReturning ? server.report.appliedUpTo : nil
         serverSendHook.sendThroughServer = nil
         shardClients.learnLeaderFromStatus(nil)
-        // If the replica will be reopened, it will report the keyspace events of the entries that it has missed. So drop the events that
-        // other nodes report meanwhile, or subscribers would get them twice.
+        // Until the replica is reopened, drop the keyspace events that other nodes report. The reopened replica will report the same events
+        // as it catches up, so subscribers would get them twice.
         shardClients.onKeysChanged = { [unowned self] in onKeysChanged(isReturning ? $0?.withoutKeyspaceEvents : $0) }
         server.close()
         forwardsLocalReadsToLeader = true
@@ -136,8 +136,8 @@ package final class ShardAccess {
     package var queueLengths: ShardQueueLengths { localReplicaServer?.queueLengths ?? ShardQueueLengths(of: shardClients) }
 }
 
-/// Holds the send function of this node's replica server, or nil while there is no replica. Outgoing messages go through that server, since
-/// they may be addressed to the local replica itself.
+/// Holds the function that sends messages through this node's `ShardServer`, or nil while the node has no replica of the shard. Messages
+/// have to go through that server, since they may be addressed to the local replica itself.
 private final class ServerSendHook {
     var sendThroughServer: ((ServiceMessage, NodeID) -> Void)?
 }

@@ -12,8 +12,8 @@ package final class ShardClients: ClientPort {
     /// The client for plain commands, and for scripts that are pipelined among them.
     private let mainClient: ShardClient
     private let writeGatherer: WriteGatherer
-    /// The client for scripts that are not pipelined among plain commands. Their own session keeps them from using up the
-    /// others' limit on pending commands. Nil until first used.
+    /// The client for scripts that are not pipelined among plain commands. It has its own session, so that scripts do not use up the limit
+    /// on pending commands of `mainClient`. Nil until first used.
     private var procedureClient: ShardClient?
     /// The client for the lock and prepare requests of two-phase commits, which can block at the leader. Nil until first used.
     private var lockClient: ShardClient?
@@ -85,7 +85,8 @@ package final class ShardClients: ClientPort {
         case .twoPhase(let step) where step.takesLocks: return existingOrNewClient(&lockClient)
         case .twoPhase, .cancel, .transfer:
             let control = existingOrNewClient(&commitAndCancelClient)
-            // After a step of a split or a merge, this client may never be used again. So let its session expire, instead of renewing it.
+            // A `transfer` is a step of a split or a merge, after which this `ShardClient` may never be used again. So let its idle session
+            // expire, instead of renewing it.
             if case .transfer = mutation { control.keepsIdleSessionAlive = false } else { control.keepsIdleSessionAlive = true }
             return control
         default: return mainClient
@@ -149,7 +150,8 @@ package final class ShardClients: ClientPort {
         }
         if keyChangeSubscription.takeDueClientCacheFlush(at: timing.now) { onKeysChanged(nil) }
         mainClient.tick()
-        // Tick the gate after the main client. If the query for the level has just timed out, the held commands then fail with its error.
+        // Tick `featureLevelGate` after `mainClient`. If the gate's query for the feature level has just timed out in that client, the
+        // gate's held commands then fail with that query's error.
         featureLevelGate.tick()
         for client in secondaryClients { client.tick() }
     }

@@ -59,7 +59,7 @@ final class ClientOutputBuffer {
     }
 
     func afterAllSent(_ context: ChannelHandlerContext, _ body: @escaping () -> Void) {
-        // An empty write completes after all writes before it.
+        // Wait for an empty write, which completes only after all earlier writes have.
         context.writeAndFlush(NIOAny(ByteBuffer())).assumeIsolated().whenComplete { _ in body() }
     }
 
@@ -84,8 +84,8 @@ final class ClientOutputBuffer {
         context.writeAndFlush(NIOAny(rest), promise: nil)
     }
 
-    /// If the channel's write buffer holds a large backlog, calls `taken` once the socket has accepted it. Measuring that buffer is slow,
-    /// so it is done only after many bytes have been written to the channel.
+    /// If the channel's write buffer holds a large backlog, calls `taken` once the socket has accepted that backlog. Measuring the buffer
+    /// is slow, so it is measured only after many bytes have been written to the channel.
     private func notifyWhenDrained(_ context: ChannelHandlerContext, _ taken: @escaping () -> Void) {
         guard channelBacklogBytes > NodeWideMemoryLimit.exemptBytesPerClient else { return }
         _ = measureBytesWrittenToSocket(context)

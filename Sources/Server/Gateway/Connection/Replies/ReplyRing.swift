@@ -25,7 +25,6 @@ struct ReplyRing {
         /// The protocol version that was in use when the request came.
         let protocolVersion: ProtocolVersion
         fileprivate(set) var answer: Answer
-        /// Whether `CLIENT REPLY` suppresses this reply.
         let isSuppressed: Bool
         /// What admission control and the statistics record about the command. Nil if the gateway makes the reply itself, without sending a
         /// command to a shard.
@@ -51,13 +50,12 @@ struct ReplyRing {
     /// The sequence number of the oldest reply that has not been written yet. A connection numbers its replies from 0.
     private(set) var oldestSequence = 0
     private(set) var count = 0
-    /// The approximate size in memory of the answers that have arrived, but can't be written until earlier ones have.
+    /// The approximate memory used by answers that have arrived early, and wait until the replies before them are written.
     private(set) var storedAnswerBytes = 0
 
     var isEmpty: Bool { count == 0 }
     var nextSequence: Int { oldestSequence + count }
 
-    /// Appends a slot, and returns its sequence number.
     mutating func append(_ slot: Slot) -> Int {
         if count == slots.count { grow() }
         let sequence = nextSequence
@@ -104,7 +102,6 @@ struct ReplyRing {
         sequence == oldestSequence && self[oldestSequence]?.awaitsAnswer == true ? popOldest() : nil
     }
 
-    /// Removes and returns the oldest slot, if its answer has arrived.
     mutating func popOldestIfAnswered() -> Slot? {
         guard self[oldestSequence]?.awaitsAnswer == false, let slot = popOldest() else { return nil }
         storedAnswerBytes -= slot.answer.byteCount

@@ -9,8 +9,8 @@ import NIOCore
 ///
 /// This is a class because it is reentrant: writing a reply may push an invalidation to the same connection.
 final class ReplyWriter {
-    /// Whether `CLIENT REPLY OFF` or `SKIP` suppresses the reply to the current request. The decision is remembered while the request
-    /// waits, because making it a second time would use up another skipped reply.
+    /// Whether `CLIENT REPLY OFF` or `SKIP` suppresses the reply to the current request. A request that has to wait keeps this state,
+    /// because asking again would count it twice against `CLIENT REPLY SKIP`.
     private enum ReplySuppressionState {
         case betweenRequests
         case dispatchingRequest(isSilent: Bool)

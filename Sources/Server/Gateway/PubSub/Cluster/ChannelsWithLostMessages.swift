@@ -35,7 +35,7 @@ struct ChannelsWithLostMessages {
 }
 
 extension NIODeadline {
-    /// Returns the milliseconds from this instant to `now`, less 1 % for clock drift between nodes. A peer withholds a message from clients
-    /// that subscribed after it was published, so too high an age would make a subscriber miss it.
+    /// Returns the milliseconds from this instant to `now`, less 1 % for clock drift between nodes. The result is used as a message's age.
+    /// It must not be too high, because a peer does not deliver a message to clients that seem to have subscribed after it was published.
     func ageLowerBoundMilliseconds(at now: NIODeadline) -> UInt32 { UInt32(clamping: (now - self).nanoseconds / 1_010_000) }
 }

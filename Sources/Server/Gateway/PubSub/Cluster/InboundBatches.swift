@@ -9,8 +9,9 @@ struct InboundBatches {
     /// Whether the peer has to send all its subscriber counts again, because this node has missed an update or has discarded them.
     private(set) var needsAllSubscriberCounts: Bool = false
     private var peerSubscriberCounts: [Topic: Int] = [:]
-    /// The last batch number received from each recently seen process of the peer, other than the current one. A delayed packet from before
-    /// a restart looks like another restart. This list lets the live process resume where it was, once its next packet arrives.
+    /// The last batch number received from each recent process of the peer, other than the current one. A delayed packet from before the
+    /// peer's restart makes this node switch back to the dead process. With this list, it can return to the live process without losing its
+    /// position.
     private var previousProcessPositions: [(process: UInt64, position: UInt64)] = []
 
     private static let rememberedPeerProcessesMax: Int = 8

@@ -13,19 +13,18 @@ struct OutboundBatches {
     private var lastRemovedBatchNumber: UInt64 = 0
     private var lastRemovedBatchWithSubscriberCounts: UInt64 = 0
     private var channelsWithLostMessages = ChannelsWithLostMessages()
-    /// The number of the last batch of the most recent complete list of this node's subscriber counts. Such a list can span several
-    /// batches.
+    /// The number of the batch that ends the latest full snapshot of this node's subscriber counts. A snapshot can span several batches.
     private var countsSnapshotEndBatchNumber: UInt64 = 0
     private var lastSentBatchNumber: UInt64 = 0
-    /// A counter that is sent in each probe (a request for an acknowledgement) and echoed in its answer, so that stale answers can be
-    /// ignored. It is incremented when a resend begins, or when the route may have changed or the peer restarted. An older answer then
-    /// proves neither a loss nor a delivery.
+    /// A counter that identifies stale answers to probes (requests for an acknowledgement). Each probe carries it, and the answer echoes
+    /// it. It is incremented at a resend, a possible change of route, or a possible restart of the peer. After such an event, the answer to
+    /// an earlier probe proves neither a loss nor a delivery.
     private var deliveryProbeGeneration: UInt64 = 0
     /// The number of the last batch that the peer has acknowledged. It is reset to nil when earlier acknowledgements become stale, as after
     /// a resend or a possible restart of the peer.
     private var lastAcknowledgedBatchNumber: UInt64? = 0
-    /// The total bytes ever sent to the peer. The two values below record this total at the last probe (a request for an acknowledgement),
-    /// and at the last probe that was answered. Bytes sent since the latter are in flight.
+    /// The total bytes ever sent to the peer. The next two properties hold this total as of the last probe (a request for an
+    /// acknowledgement), and as of the last answered probe. Everything sent after the last answered probe counts as in flight.
     private var totalSentBytes: UInt64 = 0
     private var sentBytesAtLastProbe: UInt64 = 0
     private var sentBytesAtLastAnsweredProbe: UInt64 = 0
@@ -52,8 +51,8 @@ struct OutboundBatches {
 
     var lastQueuedBatchNumber: UInt64 { lastRemovedBatchNumber + UInt64(unacknowledgedBatches.count) }
     var areAllAcknowledged: Bool { lastAcknowledgedBatchNumber == lastQueuedBatchNumber }
-    /// Whether to ask the peer for an acknowledgement now, without waiting for the timer. True once an eighth of the send window has been
-    /// sent since the last such request, because only the answers free the window.
+    /// Whether to ask the peer for an acknowledgement now, without waiting for the timer. Only acknowledgements free the send window, so
+    /// one is requested each time an eighth of the window has been sent.
     var shouldRequestAcknowledgement: Bool { totalSentBytes - sentBytesAtLastProbe > UInt64(limits.sendWindowBytes / 8) }
 
     // MARK: Adding and removing unacknowledged batches
@@ -64,8 +63,8 @@ struct OutboundBatches {
         while unacknowledgedBytes > limits.backlogBytesMax, unacknowledgedBatches.count > 1 { dropOldestAndRecordLoss() }
     }
 
-    /// Whether to send the peer all of this node's subscriber counts. True if the peer asks for them and has received the last such list,
-    /// so that the backlog never holds two lists.
+    /// Whether to send the peer a full snapshot of this node's subscriber counts. The peer must have asked for one, and must have received
+    /// the previous snapshot, so that the backlog never holds two.
     func shouldSendAllSubscriberCounts(after receipt: PubSubPacket.BatchAcknowledgement) -> Bool {
         receipt.needsAllSubscriberCounts && receipt.lastReceivedBatchNumber >= countsSnapshotEndBatchNumber
     }
@@ -73,8 +72,8 @@ struct OutboundBatches {
     mutating func append(allSubscriberCounts allCounts: [TopicSubscriberCount], at now: NIODeadline) {
         for batch in PubSubBatch.makeBatches(subscriberCounts: allCounts, replacesAllCounts: true) {
             var entry = EncodedBatch(batch, at: now)
-            // Exempt the subscriber counts from the backlog's size limit. A list larger than the limit would otherwise evict its own first
-            // batch, and the peer would ask for it again forever.
+            // Do not count these batches against the backlog's size limit. Otherwise a snapshot of counts that exceeds the limit would
+            // evict its own first batch, and the peer would keep asking for a new snapshot forever.
             entry.bytesTowardBacklogLimit = 0
             unacknowledgedBatches.append(entry)
         }

@@ -28,8 +28,8 @@ struct PeerRoute {
     mutating func directConnectionChanged(to hasStreams: Bool) {
         self.isDirectlyConnected = hasStreams
         relayNode = nil
-        // Set the counters so that a search for a relay starts immediately if the direct link is down. The transport has already waited for
-        // its own timeout before it reports that.
+        // Set the counters as if the peer had timed out, so that the search for a relay starts immediately if the direct link is down. No
+        // further wait is needed, since the transport reports a link as down only after a timeout of its own.
         ticksSinceLastPacket = Self.ticksBeforeRouteSearch
         ticksSinceLastProbeAnswer = Self.ticksBeforeRouteSearch
     }
@@ -50,8 +50,8 @@ struct PeerRoute {
         return true
     }
 
-    /// Returns the routes over which to probe the peer next, each as a relay node, or nil for the direct link. Normally that is only the
-    /// current route. While none works, it is the direct link and a few of the directly connected nodes, taken in rotation.
+    /// Returns the routes over which to probe the peer next. Each is a relay node, or nil for the direct link. While the current route
+    /// works, only that route is returned. Otherwise the result is the direct link and the next few of `neighbours`, in rotation.
     mutating func advanceToNextProbeRoutes(among neighbours: [NodeID]) -> [NodeID?] {
         guard isSearchingForRoute else { return [relayNode] }
         var relays: [NodeID?] = [nil]

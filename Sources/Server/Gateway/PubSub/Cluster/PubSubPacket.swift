@@ -21,8 +21,8 @@ struct PubSubPacket {
         case deliveryProbeAnswer(DeliveryProbe, BatchAcknowledgement)
     }
 
-    /// Tells the receiver to skip all batches up to `throughBatchNumber`, because the sender has dropped them from its backlog. The docs
-    /// call this a *gap*.
+    /// A notice that the sender has dropped all batches up to `throughBatchNumber` from its backlog, so that the receiver has to skip them.
+    /// The docs call this a *gap*.
     struct DroppedBatches {
         let throughBatchNumber: UInt64
         /// The number of the last dropped batch that carried subscriber counts. A receiver that never got it has to ask for all counts
