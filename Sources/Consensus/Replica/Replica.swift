@@ -115,15 +115,16 @@ final class Replica {
         requestsForShardServer.isEmpty ? [] : exchange(&requestsForShardServer, with: [])
     }
 
-    /// The refusal that redirects a client to the leader. If this replica is the leader, the refusal names no node: a client would not
-    /// retry if it were redirected to the node that it has just asked.
+    /// The refusal that redirects a client to the leader. If this replica is the leader itself, the refusal names no node, since a client
+    /// does not retry when it is redirected to the node that it has just asked.
     var notLeaderRefusal: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
 
     /// Whether the group started empty, and its log does not say yet which keys it serves. The replica answers nothing meanwhile: if the
     /// group replaces one whose data was lost, some keys may have moved to other shards, and it would wrongly report them as absent.
     var isServedKeyRangeUnknown: Bool { startsWithUnknownKeyRange && status.firstLevel >= .v7 && !table.knowsServedKeyRange }
 
-    /// Whether the group has reached the oldest supported feature level, and knows its key range. Its leader proposes both by itself.
+    /// Whether the group can take commands: its log has recorded at least the oldest supported feature level, and the shard's key range.
+    /// The leader proposes both on its own.
     var acceptsCommands: Bool { status.level >= .floor && !isServedKeyRangeUnknown }
 
     /// Whether this replica applies the log to a table of keys. Witnesses and non-members do not.
@@ -144,13 +145,12 @@ final class Replica {
         step(.received(envelope))
     }
 
-    /// Whether this node leads so many active groups that their heartbeats are a heavy load.
     private var nodeHasManyHeartbeatingLeaders: Bool {
         electionGate.limiter.hasManyHeartbeatingLeaders(backoff: leases.timeoutBackoffFactor)
     }
 
-    /// Records a heartbeat's round trip. If this node leads many active groups, and replies come too late to keep the lease, its own
-    /// heartbeats may be the load that delays them. The delay then counts as overload, which makes the node send heartbeats less often.
+    /// Records a heartbeat's round trip. If this node leads many active groups and has lost this lease, its own heartbeats may be what
+    /// delays the replies. The delay then counts as overload, which makes the node send heartbeats less often.
     private func record(roundTrip: TimeSpan, to node: NodeID) {
         proposalPacing.recordRoundTrip(roundTrip, to: node)
         guard nodeHasManyHeartbeatingLeaders, status.isReadable, !groupReadStatus.leaseHolds(at: timing.now) else { return }
@@ -306,7 +306,7 @@ final class Replica {
     var isReadLeaseHolder: Bool { status.readBallot != nil && status.leads == nil }
 
     /// The table for linearizable reads that bypass the read queue and run on the caller's thread. Nil unless the last published lease
-    /// still holds. An idle group publishes a renewed lease only when a read next goes through the queue.
+    /// still holds. For an idle group that lease may be outdated, until the next read through the queue publishes the renewed one.
     var tableForLeaseReads: LeasedTable? { readLease.leasedTableIfValid(wrapping: table, timing) }
 
     /// Whether this replica holds the leader's lease or a read lease, and its clock for TTLs (`GroupClock`) is set.
@@ -314,7 +314,8 @@ final class Replica {
         guard !isClosed else { return false }
         checkForMachinePause()
         let now = timing.now
-        // Refresh the lease only if it seems to have run out. Refreshing costs more than a read, and can't shorten the lease.
+        // Fetch a quiescent group's renewed lease only if the known one has run out. That costs more than a read, and never shortens the
+        // lease.
         if !groupReadStatus.leaseHolds(at: now) { refreshLeaseIfQuiescent() }
         return groupReadStatus.leaseHolds(at: now) && expiry.clockOffsetFromMonotonic != nil
     }
@@ -383,7 +384,7 @@ final class Replica {
 
     private func handleAppliedCommands(_ commands: [AppliedCommand], upTo slot: Slot) {
         longCommandPacing.recordCommandsApplied(commands, hasMore: slot < chosenEntryBuffer.givenToTableUpTo, timing)
-        // Note the leadership first: the `step` below can complete a handover, and this replica still has to answer these commands as
+        // Check for leadership before `step`, which can complete a handover. This replica still has to answer these commands as their
         // leader.
         let isLeader = status.leads != nil
         step(.applied(upTo: slot))
@@ -398,8 +399,8 @@ final class Replica {
             case .keyChangesOnly: break
             case .deferredCommandFinished: onAnswer(.commandApplied(command, isLeader: isLeader))
             case .ordinaryCommand where command.session == .none:
-                // An entry without a session comes from the leader itself, and carries a newer time. So it may have expired a key that a
-                // read waits for.
+                // A command without a session was proposed by the leader itself, and may have advanced the log's time. So retry the reads
+                // that wait for a key's expiry to be logged.
                 if command.outcome != .done { expiry.recordKeyRemovalApplied() }
                 reads.retryReadsAwaitingExpiryEntry()
                 timing.scheduleEndOfIteration()
@@ -413,8 +414,8 @@ final class Replica {
     // MARK: The end of an event loop iteration
 
     /// Whether a received message has left work for `endEventLoopIteration`. False if only a deadline has changed since the status
-    /// `earlier`, as after most heartbeats. Pending requests for `ShardServer` count as work, since they can set deadlines too. So check
-    /// this before `takeRequestsForShardServer` removes them.
+    /// `earlier`, as after most heartbeats. Call this before `takeRequestsForShardServer`: pending requests count as work, since they can
+    /// set deadlines too.
     func hasWorkForEndOfIteration(since earlier: GroupStatus) -> Bool {
         status.differs(from: earlier) || !requestsForShardServer.isEmpty || !chosenEntryBuffer.isEmpty || log.hasPendingWrite
             || proposals.hasProposableCommand
@@ -535,7 +536,7 @@ final class Replica {
 }
 
 extension Group {
-    /// Calls `body` with the group in place. This is `mutating` only for speed: for a call that does not mutate, the compiler would copy
-    /// the whole group out of its owner.
+    /// Calls `body` with the group, without copying it. This is `mutating` only for speed: for a non-mutating call, the compiler would copy
+    /// the whole group out of the property that stores it.
     @inline(never) fileprivate mutating func accessWithoutCopying<Value>(_ body: (inout Group) -> Value) -> Value { body(&self) }
 }

@@ -42,10 +42,10 @@ package final class ShardServer: CommandExecutor {
     /// Looks up another shard by its ID: one that receives keys from this shard, or another participant of a transaction.
     package var executorOfOtherShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
 
-    /// `recovered`, `appliedUpTo` and `rolledUpTo` come from opening the replica's directory. The table replays the log up to `appliedUpTo`
-    /// before it answers anything, and has got as far as `rolledUpTo`. `earlierProcessesEndedBy` is a moment by which all earlier processes of this node
-    /// had ended. `leases` is shared by the node's replicas, which it tells apart by `ordinal`. Without `leases`, the group keeps sending
-    /// its own heartbeats even while it is idle.
+    /// Creates the server from the replica's opened directory. The table has reached `rolledUpTo`, and replays the log up to `appliedUpTo`
+    /// before it answers anything. `earlierProcessesEndedBy` is a moment by which all earlier processes of this node had ended. `leases` is
+    /// shared by the node's replicas, and `ordinal` identifies this one there. Without `leases`, an idle group keeps sending its own
+    /// heartbeats.
     package init(
         settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, earlierProcessesEndedBy: Instant? = nil,
         ledger: any LedgerPort, table: any TablePort,
@@ -168,7 +168,6 @@ package final class ShardServer: CommandExecutor {
         }
     }
 
-    /// Tells the replica which nodes are now connected to this one in both directions. The node calls this at each change.
     package func connectedPeersChanged(with nodes: [NodeID]) {
         keyRangeProposer?.connectedNodes = nodes
         step(.streamsChanged(with: nodes))
@@ -183,7 +182,7 @@ package final class ShardServer: CommandExecutor {
 
     package func peerConnectionClosed(to node: NodeID) {
         shardClient.streamClosed(to: node)
-        // A leader may have lost entries with the connection. A quiescent one has none in flight, and the input would only wake it.
+        // Entries that a leader had sent may have been lost with the connection. A quiescent leader has none in flight, so don't wake it.
         let mayHaveLostEntries = replica.status.leads != nil && !replica.status.isQuiescent
         if replica.status.leader == node || mayHaveLostEntries { step(.streamClosed(node)) }
     }
@@ -339,7 +338,7 @@ package final class ShardServer: CommandExecutor {
     }
 
     private func armTimer() {
-        // Find the earliest deadline one by one, since `min` of many arguments would allocate an array in each turn of the event loop.
+        // Compare the deadlines one by one, since `min` with many arguments would allocate an array in each iteration of the event loop.
         var deadline = replica.status.deadline
         func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
         include(replica.expiry.nextTickAt(under: replica.status.leads))
@@ -390,13 +389,14 @@ package final class ShardServer: CommandExecutor {
         // Once a full batch of requests is queued for this node's replica, deliver it. The table's thread can then read while the event
         // loop takes further requests.
         if messageTransport.queuedMessageCount >= ReadQueue.queriesPerTableBatch, !isHandlingInput { deliverLocalMessages() }
-        // The end of the iteration sets the timer for the command's timeout, which is needed even if the command could not be sent.
+        // Schedule the end of the iteration, which sets the timer for the command's timeout. That is needed even if the command could not
+        // be sent.
         timing.scheduleEndOfIteration()
     }
 
-    /// Sends a read to the leader after it has found its keys locked in this replica's table. The leader may answer that the keys have
-    /// moved to another shard. Passing that answer on would fail the read, since the router asks this replica where the keys are now, and
-    /// it lags behind. So the read then waits here until the lock ends, by which time this replica knows of the move.
+    /// Forwards a local read to the leader, because its keys are locked in this replica's table. If the leader answers that the keys have
+    /// moved to another shard, the read waits here until the lock ends. By then this replica knows of the move, and can tell the router
+    /// where the keys are. Passing the leader's answer on earlier would fail the read.
     private func forwardReadOfLockedKeys(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         shardClient.execute(.query(query), of: connection) { [weak self] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReadsToLeader else {
@@ -453,8 +453,8 @@ package final class ShardServer: CommandExecutor {
 
     package func setKeyChangeReporting(_ isWanted: Bool) {
         keyChangeReporting.setReportingToClients(isWanted)
-        // The end of the iteration sets the timer that invalidates client-side caches if the table grows stale. An idle replica would not
-        // run an iteration by itself.
+        // Schedule the end of the iteration, which sets the timer that invalidates client-side caches if the table grows stale. An idle
+        // replica would not run an iteration otherwise.
         timing.scheduleEndOfIteration()
     }
 

@@ -1,6 +1,6 @@
 /// How connections are encrypted.
 package struct EncryptionSettings: Hashable, Sendable {
-    /// The folder with the certificates, as the cluster file names it.
+    /// The path of the folder with the TLS certificates, as written in the cluster file.
     package let folder: String
     /// Whether unencrypted connections are accepted too. This lets a running cluster migrate to TLS node by node.
     package let acceptsPlaintext: Bool

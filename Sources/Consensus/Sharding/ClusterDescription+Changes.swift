@@ -5,7 +5,7 @@ extension ClusterDescription {
         settings.withReloadableSettings(next.settings) != next.settings || encryption != next.encryption
     }
 
-    /// This description, but with the access settings of `running`, and with its other settings that change only on a restart.
+    /// Returns this description, but with the values from `running` for its encryption, its users, and all settings that need a restart.
     package func withSettings(of running: ClusterDescription) -> ClusterDescription {
         let kept = running.settings.withReloadableSettings(settings)
         return ClusterDescription(name: name, nodes: nodes, shards: shards + removedShards, settings: kept).withAccessSettings(of: running)
@@ -16,7 +16,6 @@ extension ClusterDescription {
             name: name, nodes: nodes, shards: shards + removedShards, settings: settings, encryption: other.encryption, users: other.users)
     }
 
-    /// Whether `other` has the same encryption settings and users.
     package func hasSameAccessSettings(of other: ClusterDescription) -> Bool {
         encryption == other.encryption && usersWithoutLineNumber == other.usersWithoutLineNumber
     }
@@ -46,7 +45,8 @@ extension ClusterDescription {
         let former = originals.map { "\($0.name) \($0.text)" }
         let ranges = nextOriginals.map { "\($0.name) \($0.text)" }
         guard former != ranges else { return blocker(toSplitsOf: next) }
-        // Nodes compare ranges by their text, and the parts of a split range are joined into the range's shortest spelling.
+        // Nodes compare key ranges by their text. A range that has been split is compared in its shortest spelling, so catch a file that
+        // only spells the same range differently.
         for (old, new) in zip(originals, nextOriginals) where old.name == new.name && old.text != new.text {
             guard let one = try? KeyRange(text: old.text), let other = try? KeyRange(text: new.text), one.lower == other.lower,
                 one.upper == other.upper
@@ -63,8 +63,8 @@ extension ClusterDescription {
             "it gives keys to other shards than before (\(changed)): a new shard says with from: where its keys come from, unless no shard has them, and a merged one with into: where they go"
     }
 
-    /// Returns why the splits in `next` are not allowed, or nil. A new shard's source must really have its keys, since routers ask the
-    /// source first, and it would report them as absent.
+    /// Returns why the splits in `next` are not allowed, or nil if they are. A new shard's keys must really be in the shard that it is
+    /// split from. Routers ask that shard first, and it would report keys that it never had as absent.
     private func blocker(toSplitsOf next: ClusterDescription) -> String? {
         guard [self, next].allSatisfy({ $0.removedShards.isEmpty && $0.owners.count == $0.shards.count }) else {
             return MergeRules(self).blocker(to: MergeRules(next))
@@ -74,7 +74,8 @@ extension ClusterDescription {
             return
                 "it takes back the split that made \(shard.name): keep that shard, its first key and its from:, as DECREE CONFIG shows them; removed: true cancels a split, and into: merges"
         }
-        // Trace each new shard back to a current one, since `next` may be several splits ahead. Each shard comes after its source.
+        // Trace each new shard back to a current one, since `next` may be several splits ahead. In `shards`, each one comes after the shard
+        // that it is split from.
         var origins = Dictionary(uniqueKeysWithValues: shards.map { ($0.id, $0) })
         for shard in next.shards where shard.isAdded { origins[shard.id] = shard.with(keys: next.history.firstRange(of: shard)) }
         for shard in shards where shard.isAdded { origins[shard.id] = shard }

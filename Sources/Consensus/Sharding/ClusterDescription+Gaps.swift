@@ -2,7 +2,7 @@ extension ClusterDescription {
     /// The ranges of keys that no shard owns, ascending. A nil `upper` means that the range is unbounded.
     package var unownedKeyRanges: [(lower: [UInt8], upper: [UInt8]?)] {
         var gaps: [(lower: [UInt8], upper: [UInt8]?)] = []
-        // Everything before this key has an owner, or is in `gaps`.
+        // The first key that has not been checked yet. Nil once a shard's range is unbounded.
         var next: [UInt8]? = []
         for shard in owners {
             if let next, next.lexicographicallyPrecedes(shard.keys.lower) { gaps.append((next, shard.keys.lower)) }

@@ -5,7 +5,6 @@ extension ClusterDescription {
     package static let nodesMax = 100
     /// The highest node number. A removed node keeps its number, and some arrays are indexed by it.
     package static let nodeNumberMax = 10_000
-    /// The most replicas that a shard may have.
     package static let replicasMax = 15
     package static let shardsMax = 1024
     private static let nameLengthMax = 64
@@ -100,7 +99,8 @@ extension ClusterDescription {
         throw ClusterProblem(field: field + ".leader", text: "a witness has no keys, and never leads: name another node")
     }
 
-    /// Checks that a shard's source precedes it. A scan visits the shards in key order, so it still finds keys that move to a later shard.
+    /// Checks that a shard comes after the shard that it is split from. A `SCAN` visits the shards in key order, so it finds keys that move
+    /// meanwhile only if they move to a later shard.
     private func validateSource(of shard: ShardDescription, _ field: String) throws(ClusterProblem) {
         guard let id = shard.source else { return }
         guard !shard.isAdded else { throw ClusterProblem(field: "added", text: "\(shard.name) has from:, so it can't be listed here") }

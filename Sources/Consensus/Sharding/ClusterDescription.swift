@@ -1,14 +1,14 @@
 package import DecreePaxos
 
-/// The contents of the cluster file: nodes, shards and settings. It gives only addresses and a group's first members. After that, the log
+/// The contents of the cluster file: nodes, shards and settings. The file decides only a group's first members. After that, the group's log
 /// decides who votes.
 package struct ClusterDescription: Hashable, Sendable {
     package let name: String
     /// The nodes, in the file's order. A node's ID is its position, from 1. The positions of removed nodes are not reused.
     package let nodes: [NodeDescription]
-    /// The shards, sorted by key range. A merged shard comes before the one that gets its keys.
+    /// The shards, sorted by key range. A shard that is merged into another comes before that one.
     package let shards: [ShardDescription]
-    /// The shards that no longer have a group.
+    /// The shards that no longer have replicas, because they were merged into others or their split was cancelled.
     package let removedShards: [ShardDescription]
     package let history: ShardHistory
     package let keyOwners: KeyOwners
@@ -36,7 +36,7 @@ package struct ClusterDescription: Hashable, Sendable {
         self.settings = settings
     }
 
-    /// The shards that own keys once `decree apply` has finished. Ascending.
+    /// The shards that own keys once all splits and merges have finished, ascending by key range.
     package var owners: [ShardDescription] { keyOwners.ordinals.map { shards[$0] } }
 
     /// The length of an array that is indexed by node id.
@@ -48,7 +48,8 @@ package struct ClusterDescription: Hashable, Sendable {
     /// The nodes on which the cluster file places replicas of a shard, ascending.
     package func nodes(of shard: ShardDescription) -> [NodeID] { shard.nodes ?? nodes.map(\.id) }
 
-    /// Who answers a group's linearizable reads. The map does not use read leases, since nodes poll it in their own tables anyway.
+    /// The read mode of a shard's group. The group that stores the cluster map uses no read leases, since nodes poll it in their own
+    /// tables.
     package func reads(of shard: ShardDescription) -> ReadMode {
         shard.id == Self.mapID && settings.reads == .everywhere ? .lease : shard.reads ?? settings.reads
     }
@@ -97,19 +98,19 @@ package struct ShardDescription: Hashable, Sendable {
     package let keys: KeyRange
     /// The node that should lead while it is up and current.
     package let preferredLeader: NodeID?
-    /// Where the cluster file places its replicas, ascending. Nil means on every node.
+    /// The nodes on which the cluster file places the shard's replicas, ascending. Nil means every node.
     package let nodes: [NodeID]?
     /// The nodes that should be witnesses, which vote and keep the log but have no table. Ascending. An existing replica keeps its role.
     package let witnesses: [NodeID]
-    /// The shard that has these keys until `decree apply` has moved them. Nil if the keys have always belonged here.
+    /// The shard from which this one is split off. It holds the keys until `decree apply` has moved them. Nil if there was no split.
     package let source: ShardID?
-    /// The shard into which this one is merged. `keys` are then those that it gives away.
+    /// The shard into which this one is merged, if any. `keys` is then the range that moves there.
     package let target: ShardID?
     /// Whether the shard's merge has finished, or its split was cancelled.
     package let isRemoved: Bool
     /// Whether the shard was added to a running cluster, for keys that no shard owned.
     package let isAdded: Bool
-    /// Overrides the cluster's `reads` setting, unless nil.
+    /// The shard's own read mode. Nil to use the cluster's `reads` setting.
     package let reads: ReadMode?
 
     package init(

@@ -2,7 +2,6 @@
 package struct ClusterProblem: Error, Hashable, Sendable, CustomStringConvertible {
     /// The path in the cluster file, such as `shards.shard1.keys`.
     package let field: String
-    /// What is wrong and what to do.
     package let text: String
 
     package init(field: String, text: String) {

@@ -18,7 +18,6 @@ package struct ClusterSettings: Hashable, Sendable {
     package var clusterMode: ClusterMode = .standalone
     package var keyBytesMax = 4096
     package var valueBytesMax = 16 << 20
-    /// The cluster file's `request-timeout`, if it has one.
     private var configuredRequestTimeout: TimeSpan?
     /// How old a `READONLY` answer may be.
     package var stalenessMax = TimeSpan.milliseconds(5000)
@@ -50,7 +49,8 @@ package struct ClusterSettings: Hashable, Sendable {
         set { configuredRequestTimeout = newValue }
     }
 
-    /// The time from which scripts and transactions derive their limits. A script may run for half of it, which is within `requestTimeout`.
+    /// The timeout from which scripts and transactions derive their limits. A script may run for half of it, so it ends within
+    /// `requestTimeout`.
     package var procedureTimeout: TimeSpan { configuredRequestTimeout ?? .milliseconds(5000) }
 
     /// Returns these settings, with the values from `next` for those that can change without a restart.

@@ -11,7 +11,8 @@ package struct KeyFamilies: Hashable, Sendable {
         return Array(key[..<(place + delimiter.count)])
     }
 
-    /// The shortest split key that lies between two families and divides the bytes roughly in half. Nil with fewer than two families.
+    /// Returns the shortest key at which to split `keys` into halves of roughly equal size, without dividing a family. Nil if there are
+    /// fewer than two families.
     package func middle(of keys: [(key: [UInt8], byteCount: Double)]) -> [UInt8]? {
         let sizes = Dictionary(keys.map { (start(of: $0.key), $0.byteCount) }, uniquingKeysWith: +)
         let families = sizes.sorted { $0.key.lexicographicallyPrecedes($1.key) }

@@ -5,7 +5,7 @@ package struct KeyOwners: Hashable, Sendable {
         let keys: KeyRange
     }
 
-    /// The shards that are not merged, ascending.
+    /// The shards, without those that are merged into others. Ascending by key range.
     private let owners: [Owner]
 
     init(_ shards: [ShardDescription]) {

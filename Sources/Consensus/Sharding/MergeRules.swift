@@ -18,7 +18,8 @@ struct MergeRules {
         guard history.hasMerges else { return }
         let stretches = history.stretches
         for shard in history.shards {
-            // The range in the cluster file must be the keys that the shard ends up with, or for a merged shard those that it gives away.
+            // Check that the shard's range in the cluster file is exactly what it owns after all splits and merges. For a shard that is
+            // merged into another, the range must be the keys that it passes on.
             let own: [KeyRange] = stretches.filter { stretch in
                 guard let index = stretch.holders.firstIndex(of: shard.id) else { return false }
                 guard let next = stretch.holders.dropFirst(index + 1).first.flatMap({ history[$0] }) else { return true }
@@ -51,7 +52,7 @@ struct MergeRules {
         throw ClusterProblem(field: "shards.\(target.name).removed", text: "\(shard.name) is merged into it: remove that one too")
     }
 
-    /// Why nodes that run with this file can't switch to `next`. They may be several changes behind.
+    /// Why nodes that run with this cluster file can't switch to `next`, or nil if they can. `next` may be several changes ahead.
     func blocker(to next: MergeRules) -> String? {
         for shard in cluster.shards + cluster.removedShards {
             let keeping = "keep its line as DECREE CONFIG shows it"

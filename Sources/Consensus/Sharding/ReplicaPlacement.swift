@@ -3,12 +3,11 @@ package import DecreePaxos
 /// Chooses the nodes for shards that have only a replica count in the cluster file. The same file gives the same result on every node.
 package struct ReplicaPlacement {
     private let nodes: [NodeDescription]
-    /// How many replicas each node has so far.
     private var replicaCounts: [NodeID: Int] = [:]
 
     package init(_ nodes: [NodeDescription]) { self.nodes = nodes }
 
-    /// Counts replicas whose nodes are already decided.
+    /// Adds replicas whose nodes are already decided to the per-node counts, so that later choices balance the load.
     package mutating func countReplicas(_ nodes: [NodeID]) {
         for node in nodes { replicaCounts[node, default: 0] += 1 }
     }

@@ -14,7 +14,7 @@ package struct ShardHistory: Hashable, Sendable {
     /// All shards in order, including those that were removed after a merge.
     package let shards: [ShardDescription]
     private let ordinals: [ShardID: Int]
-    /// For each target of a merge: the lower bound of its range before any merge.
+    /// For each shard that others are merged into: the lower bound of its key range before any merge.
     private let initialLowerBounds: [ShardID: [UInt8]]
 
     init(_ ordered: [ShardDescription]) {
@@ -25,7 +25,8 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
-    /// Sorts shards by range, but puts each merged shard before its target. Shards whose targets do not exist, or form a cycle, come last.
+    /// Sorts shards by key range, but puts each merged shard before the shard that it is merged into (its target). Shards whose targets do
+    /// not exist, or form a cycle, come last.
     static func ordered(_ all: [ShardDescription]) -> [ShardDescription] {
         let ascending = all.sorted { $0.keys.lower.lexicographicallyPrecedes($1.keys.lower) }
         guard all.contains(where: { $0.target != nil }) else { return ascending }
@@ -67,30 +68,32 @@ package struct ShardHistory: Hashable, Sendable {
 
     package func firstKey(of shard: ShardDescription) -> [UInt8] { initialLowerBounds[shard.id] ?? shard.keys.lower }
 
-    /// The shards that are split off this one, each with the keys that it gets. Those include what it passes on to its own receivers.
+    /// The shards that are split off `shard`. Each has the whole range that it receives, including keys that later splits pass on.
     package func receivers(of shard: ShardDescription) -> [ShardDescription] {
         shards.filter { $0.source == shard.id && !$0.isRemoved }.map { receiver in
             guard !hasMerges else { return receiver.with(keys: firstRange(of: receiver)) }
-            // Extend the range only over adjacent shards, since keys after a gap may belong to another receiver.
+            // Extend the range only over adjacent shards, since the keys after a gap may go to another shard that is split off the same
+            // one.
             let upper = family(of: receiver).reduce(receiver.keys.upper) { $1.keys.lower == $0 ? $1.keys.upper : $0 }
             return receiver.with(keys: KeyRange(lower: receiver.keys.lower, upper: upper))
         }
     }
 
-    /// The shards that were split off this one, and later merged and removed. Each has the keys that it received.
+    /// The shards that were split off `shard`, and later merged and removed. Each has the range that it received in the split.
     package func removedReceivers(of shard: ShardDescription) -> [ShardDescription] {
         guard hasMerges else { return [] }
         return shards.filter { $0.source == shard.id && $0.isRemoved }.map { $0.with(keys: firstRange(of: $0)) }
     }
 
-    /// The shard into which this one is merged, with the keys that it gets.
+    /// The shard into which `shard` is merged, with `keys` set to the range that moves there. Nil if there is no such merge.
     package func target(of shard: ShardDescription) -> ShardDescription? { shard.target.flatMap { self[$0] }?.with(keys: shard.keys) }
 
-    /// The shards and their ranges before any split or merge. Nodes with different cluster files work together as long as these are the
-    /// same: they agree on where each key is, or was.
+    /// The shards and their ranges before any split or merge. Nodes with different cluster files can work together as long as these are
+    /// equal, since they then agree on the shard in which each key started.
     package var originalRanges: [(name: String, text: String)] { originalRangeTexts(of: origins) }
 
-    /// Like `originalRanges`, for the shards that were added later. A node that does not know such a shard refuses its keys.
+    /// Like `originalRanges`, but for the shards that were added to a running cluster. A node that does not know such a shard refuses its
+    /// keys.
     var addedRanges: [(name: String, text: String)] { originalRangeTexts(of: shards.filter(\.isAdded)) }
 
     private func originalRangeTexts(of roots: [ShardDescription]) -> [(name: String, text: String)] {
@@ -107,11 +110,11 @@ package struct ShardHistory: Hashable, Sendable {
         shards.filter { $0.source == nil && !$0.isAdded }.sorted { firstKey(of: $0).lexicographicallyPrecedes(firstKey(of: $1)) }
     }
 
-    /// The shard whose genesis checksum identifies the cluster. Any shard will do, as long as all nodes pick the same. It must be one that
-    /// the cluster started with, and not one that was split off later.
+    /// The shard whose `Group.genesisChecksum` identifies the cluster. It must be one that the cluster started with. Any of those will do,
+    /// as long as all nodes pick the same.
     package var identifyingShard: ShardID? { origins.map(\.id).min() }
 
-    /// All keys that any shard has had, divided by the sequence of shards that they pass through. Ascending.
+    /// Divides the key space into ascending ranges, such that all keys of a range have passed through the same sequence of shards.
     package var stretches: [RangeRoute] {
         guard hasMerges else {
             return shards.map {
@@ -133,11 +136,12 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
-    /// Like `stretches`, but without the shards that the keys are known to have left: those up to the last removed one.
+    /// Like `stretches`, but each range lists only the shards that may still hold its keys: those after its last removed shard.
     package var routes: [RangeRoute] {
         stretches.reduce(into: []) { routes, stretch in
             let holders: [ShardID] = stretch.holders.reversed().prefix { self[$0]?.isRemoved == false }.reversed()
-            // Join adjacent ranges only if they have a single shard. With two, one may move by a split and the other by a later merge.
+            // Join adjacent ranges only if their keys are in one and the same shard. If two shards are listed, one range may move between
+            // them by a split, and the other by a later merge.
             guard let last = routes.last, last.holders == holders, holders.count == 1 else {
                 return routes.append(RangeRoute(keys: stretch.keys, holders: holders))
             }

@@ -13,10 +13,10 @@ package struct UnixSocket: Hashable, Sendable {
         self.mode = mode
     }
 
-    /// The permissions in octal, as for `chmod`.
     package var modeText: String { String(mode, radix: 8) }
 
-    /// Parses an octal mode. Nil unless the owner may connect: a node can tell only by connecting whether a file at its path is stale.
+    /// Parses octal file permissions. Nil unless they let the owner connect, since a node has to connect to an existing socket file to tell
+    /// whether it is stale.
     package static func mode(_ text: String) -> UInt32? { UInt32(text, radix: 8).flatMap { 0o600...0o777 ~= $0 ? $0 : nil } }
 
     package static func problem(withMode text: String) -> String? {

@@ -4,8 +4,9 @@ extension Group {
         guard isVoter else { return exchangeChosenSlots(with: candidate, at: message.from.previous, now, &output) }
         guard message.ballot.node == candidate else { return }
         if message.ballot == promised {
-            // This is a retry. The promise is durable already, or is sent once it is. Split it into the same parts as before, whatever slot
-            // the candidate asks from now, since parts of two answers may mix.
+            // The candidate has repeated its `prepare`. Resend the promise if it is durable; otherwise it is sent after the sync. Start
+            // from the same slot as before, so that the promise is split into the same parts: the candidate may mix the parts of two
+            // answers.
             if let durable = durability.lastPromise, case .promise(message.ballot, candidate, let from) = durable.claim {
                 sendPromise(message.ballot, to: candidate, from: from, backedBy: durable, received: message.received, &output)
             }
@@ -25,26 +26,28 @@ extension Group {
         write(promise: ballot, now, &output)
     }
 
-    /// Answers a candidate as a non-voter: fetches or sends the chosen slots that one of the two lacks, since the election may need them. A
-    /// learner may lack the slot that made it a voter, and a former member may have the only copy of its configuration's last slots.
+    /// A non-voter's answer to a candidate: whichever of the two is behind gets the other's chosen slots, since the election may need them.
+    /// A learner may lack the slot that made it a voter, and a former member may have the only copy of its configuration's last slots.
     mutating func exchangeChosenSlots(with candidate: NodeID, at slot: Slot, _ now: Instant, _ output: inout Output) {
         guard isBootstrapped else { return }
         if chosenUpTo < slot { fetch(through: slot, from: candidate, now, &output) }
         if chosenUpTo > slot { handle(Fetch(from: slot.next, through: chosenUpTo), from: candidate, &output) }
     }
 
-    /// Whether this replica may promise a new ballot. It may not while it holds a lease, or while one that it has granted may be in force,
-    /// even from before a restart.
+    /// Whether this replica may promise a new ballot. False while it holds the leader's lease, and while a lease that it has granted, even
+    /// before a restart, may still be in force.
     private func mayPromise(_ message: Prepare, _ now: Instant) -> Bool { !leaseHolds(at: now) && grant.allows(message, at: now) }
 
-    /// Sends the parts of the promise that `received` asks for (see `Prepare.received`).
+    /// Sends a promise to the candidate, split into several messages (parts). On a retry, `received` says which parts to resend (see
+    /// `Prepare.received`).
     mutating func sendPromise(
         _ ballot: Ballot, to candidate: NodeID, from: Slot, backedBy durable: DurableClaim, received: UInt16? = nil, _ output: inout Output
     ) {
         guard promised == ballot else { return }
         durability.lastPromise = durable
         let parts = promiseParts(from: max(from, chosenUpTo.next))
-        // If the candidate has no part yet, resend only the first. All may still be in flight, and more copies would fill a slow link.
+        // If no part of the promise has arrived yet, resend only the first. All may still be in flight, and more copies would fill a slow
+        // link.
         let wanted = received == 0 ? 0..<1 : Int(received ?? 0)..<max(Int(received ?? 0), parts.count)
         for (index, entries) in parts.enumerated() where wanted.contains(index) {
             let part = Promise(ballot: ballot, chosenUpTo: chosenUpTo, part: UInt16(index), parts: UInt16(parts.count), entries: entries)
@@ -52,8 +55,8 @@ extension Group {
         }
     }
 
-    /// The accepted entries from `from` on, split into parts that fit into a message. If there are none, the only part is empty. Long parts
-    /// are preceded by an empty one, which arrives sooner and tells the candidate to wait.
+    /// Splits the accepted entries from slot `from` on into parts that each fit into a promise message. Without entries, returns one empty
+    /// part. If the entries are too large for a datagram, an empty part goes first: it arrives sooner, and tells the candidate to wait.
     private func promiseParts(from: Slot) -> [[SlottedEntry]] {
         var parts: [[SlottedEntry]] = [[]]
         var partBytes = 0
@@ -76,7 +79,7 @@ extension Group {
         else { return }
         guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
         let last = message.first.advanced(by: message.entries.count - 1)
-        // If the table is too far behind, drop the entries. The leader continues with the other followers.
+        // If too many chosen entries still wait to be applied here, drop the new ones. The leader continues with the other followers.
         guard tableHasCapacity else { return acceptor.drop(upTo: last) }
         learn(chosenUpTo: message.chosenUpTo, now)
         guard mayAccept(last) else { return acceptor.drop(upTo: last) }
@@ -89,7 +92,7 @@ extension Group {
             acceptor.acceptBuffered(into: &log, &accepted)
             writeAcceptance(of: accepted, now, &output)
         } else {
-            // This is a duplicate, so the acknowledgement may have been lost.
+            // All these entries were accepted before, so the leader may have missed the acknowledgement.
             resendAcknowledgement(hasGap: false, to: leader, &output)
             ensureAcknowledgement(now, &output)
         }
@@ -104,7 +107,8 @@ extension Group {
             && (slot <= log.last || log.byteCount <= 4 * settings.leaderLogBytesMax)
     }
 
-    /// Asks the leader to resend dropped entries once there is capacity. By then the leader has backed off, and rarely resends unasked.
+    /// Asks the leader to resend the entries that this replica dropped while it was too far behind, once it can accept them. By then the
+    /// leader has backed off, and would rarely resend them by itself.
     mutating func requestDroppedEntries(from leader: NodeID, _ now: Instant, _ output: inout Output) {
         guard acceptor.upTo < acceptor.droppedUpTo, mayAccept(acceptor.droppedUpTo) else { return }
         resendAcknowledgement(hasGap: true, to: leader, &output)
@@ -117,21 +121,21 @@ extension Group {
         durability.holdUntilSynced(.accept(acceptor.accepted))
     }
 
-    /// Starts the write behind an acknowledgement at the current ballot, unless there is one. Entries that were fetched, came in a
-    /// snapshot, or predate a restart have not been acknowledged yet.
+    /// Makes sure that an acknowledgement is sent under the current ballot, by issuing the ledger write that must precede it. This covers
+    /// entries that no `accept` has triggered one for: those that were fetched, came in a snapshot, or predate a restart.
     mutating func ensureAcknowledgement(_ now: Instant, _ output: inout Output) {
         guard durability.acknowledgement.ballot != acceptor.ballot, !durability.isAcceptancePending(at: acceptor.ballot) else { return }
         writeAcceptance(now, &output)
     }
 
-    /// Resends the last durable acknowledgement. Does nothing until a write of this ballot is synced, whose receipt sends the first one.
+    /// Resends the last acknowledgement. Does nothing until a write of this ballot is synced: that sync sends the first acknowledgement.
     private func resendAcknowledgement(hasGap: Bool, to leader: NodeID, _ output: inout Output) {
         guard let durable = durability.lastAcceptance, case .accept(let message) = durable.claim, message.ballot == acceptor.ballot
         else { return }
         send(.accepted(Accepted(acknowledgement: message, hasGap: hasGap)), backedBy: durable, to: leader, &output)
     }
 
-    /// Sends the acknowledgement to the leader. If this replica leads, it counts its own vote.
+    /// Runs once accepted entries are synced. A follower sends its acknowledgement to the leader, and a leader counts its own vote.
     mutating func handleDurableAcceptance(_ durable: DurableClaim, _ now: Instant, _ output: inout Output) {
         guard case .accept(let message) = durable.claim else { return }
         durability.lastAcceptance = durable

@@ -1,6 +1,6 @@
 /// Sends and handles introductions, and stores the stages that `Bootstrap` decides on.
 extension Group {
-    /// Adopts a new cluster file, as a restart would. The log still decides which replicas vote.
+    /// Adopts the nodes and the preferred leader from a new cluster file, without a restart. The log still decides which replicas vote.
     package mutating func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?) {
         if preferredLeader != self.preferredLeader { backoff.forgetHandovers() }
         self.preferredLeader = preferredLeader
@@ -12,13 +12,14 @@ extension Group {
     mutating func tickBootstrap(_ now: Instant, _ output: inout Output) {
         guard now >= nextIntroductionAt else { return }
         let longest = settings.introductionInterval * 10
-        // Retries back off, since those of a thousand groups would slow a peer that is still starting. That peer introduces itself anyway.
+        // Repeat the introductions less and less often, since those of a thousand groups would slow down a peer that is still starting.
+        // Once it is up, that peer introduces itself anyway.
         let backOff = stage != .notMember ? min((now - election.startupEndsAt) / 2, longest) : catchUp.snapshot == nil ? longest : .zero
         nextIntroductionAt = now + max(backOff, settings.introductionInterval)
         for node in bootstrap.recipients { introduce(to: node, wantsAnswer: true, &output) }
         // A non-member asks all nodes again, since one that had no replica may get one later and become leader.
         guard stage != .notMember else { return bootstrap.forgetNodesWithoutReplica() }
-        // Advance here too, since a group of one never receives an introduction.
+        // Try to advance the bootstrap on each tick too, since a group with a single member never receives an introduction.
         advanceBootstrap(now, &output)
         bootstrap.reportMissingNodes(&output)
     }
@@ -28,7 +29,7 @@ extension Group {
     }
 
     func introduce(to node: NodeID, wantsAnswer: Bool, _ output: inout Output) {
-        // A replica announces its stage only once that is durable (see `Claim.enter`).
+        // A replica announces its bootstrap stage only once the ledger has synced that stage (see `Claim.enter`).
         guard !durability.isStagePending else { return }
         let members: [Configuration.Member] =
             switch stage {
@@ -67,18 +68,20 @@ extension Group {
     private mutating func checkMembership(
         against members: [Configuration.Member], in envelope: Envelope, _ now: Instant, _ output: inout Output
     ) {
-        // A removed member gets no heartbeats, so it campaigns. The peers answer its pre-vote with an introduction like this one.
+        // A removed member gets no heartbeats, so it starts an election. Its peers answer with an introduction, which confirms the removal
+        // even if its configuration is no newer than this replica's.
         let isFormer =
             envelope.configuration == chosen.newest?.number && chosen.newest?.member(identity.node) == nil && election.leader == nil
             && chosen.isMember(identity.memberID)
         guard envelope.configuration > chosen.newest?.number ?? 0 || isFormer else { return }
         let own = members.first { $0.node == identity.node }
-        // Former members must not dismiss each other, since the current ones may still need their slots.
+        // Ignore the sender if the configuration lists neither it nor this node. One removed member must not make another stop, since the
+        // current members may still need their log entries.
         if own == nil, !members.contains(where: { $0.memberID == envelope.from.memberID }) { return }
         guard own?.memberID == identity.memberID else {
             return loseMembership(.reported(by: envelope.from.node, naming: own), now, &output)
         }
-        // The newer configuration lists this incarnation, so it is of this replica's own group and can be trusted.
+        // The sender's newer configuration lists this replica's incarnation, so it belongs to the same group and can be trusted.
         peers.include(newer: Configuration(number: envelope.configuration, members: members))
     }
 
@@ -108,7 +111,7 @@ extension Group {
             election.reset(at: now)
             output.notices.append(.groupBootstrapped)
         }
-        // Tell the peers now instead of at the next retry. Ask for an answer, since some of them may not have sent anything yet.
+        // Announce the new stage now instead of at the next retry. Ask for an answer, since some peers may not have sent anything yet.
         for node in bootstrap.otherFirstMembers { introduce(to: node, wantsAnswer: true, &output) }
     }
 

@@ -42,11 +42,11 @@ extension Group {
     }
 
     mutating func handle(_ message: ChosenEntries, from node: NodeID, _ now: Instant, _ output: inout Output) {
-        // The short last run of an answer may overtake the longer runs before it. The replica drops it and requests it again later.
+        // Drop entries that follow a gap; they are requested again later. The short last message of an answer may overtake the longer ones.
         guard message.first <= chosenUpTo.next else { return catchUp.recordOutOfOrderDrop(from: node) }
         guard leadership == nil else { return }
         if message.entries.isEmpty, message.compactedUpTo >= chosenUpTo.next {
-            // A late answer to a finished fetch must not cause a snapshot.
+            // The peer has compacted the missing slots, so a snapshot is needed. But ignore a late answer to a fetch that has finished.
             if catchUp.isFetching || candidacy != nil { switchToSnapshot(atLeast: message.compactedUpTo, from: node, now) }
             return
         }
@@ -56,13 +56,13 @@ extension Group {
         guard let first = stored.first?.slot, let last = stored.last?.slot else { return }
         for row in stored { log.store(row.entry, at: row.slot) }
         choose(upTo: last, now)
-        // One transaction holds the entries and the chosen index, so the ledger stores fetched entries as chosen.
+        // The same ledger transaction stores the entries and the new chosen index, so they are known to be chosen after a restart.
         write(entries: stored, now, &output)
         durability.holdUntilSynced(.storeFetchedEntries(from: first, upTo: last))
         acceptChosenSlots(now, &output)
         extendCandidacy(withProgress: true, now)
-        // Under steady writes, a distant follower that fetched only the announced slots would never get near enough to use an `accept`. So
-        // after a long run it fetches further ahead, until an `accept` follows directly on the fetched slots.
+        // Under steady writes, a distant follower that fetched only the slots announced as chosen would always lag too far to use the
+        // leader's `accept` messages. So after a large answer it also asks for later slots, until the next `accept` leaves no gap.
         let isChasing = node == election.leader && stored.count >= CatchUp.bulkFetchEntriesMin
         let ahead = last.advanced(by: 2 * settings.alpha)
         if catchUp.recordFetchedEntries(from: node, hasMoreMessages: message.hasMoreMessages, chosenUpTo: chosenUpTo, settings, at: now) {
@@ -103,14 +103,14 @@ extension Group {
 
     // MARK: Serving
 
-    /// Serves slots up to the chosen index from memory, or from the ledger as far as they are durable there.
+    /// Answers a peer's request for chosen entries: from memory, or else by reading the ledger.
     func handle(_ message: Fetch, from node: NodeID, _ output: inout Output) {
         guard message.from <= message.through, message.from > .none else { return }
         let messageCount = min(Int(message.messageCount), settings.messagesPerFetchMax)
         if message.from >= log.start {
             answerFromMemory(node, from: message.from, through: min(message.through, chosenUpTo), messageCount: messageCount, &output)
         } else {
-            // Serve only synced slots. In later ones the ledger may still hold an older value that was not chosen.
+            // Read only slots that are synced as chosen. In later slots, the ledger may still hold an older value that was not chosen.
             let through = min(message.through, appliableUpTo, log.start.previous)
             guard through >= message.from else { return answer(node, first: message.from, [], &output) }
             output.reads.append(LogRequest(peer: node, from: message.from, through: through, messageCount: messageCount))

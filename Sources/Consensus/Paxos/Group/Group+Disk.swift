@@ -10,7 +10,8 @@ extension Group {
         return now - since
     }
 
-    /// The sync time to report. A stalled ledger reports at least the stall limit, since a hung disk completes no sync to measure.
+    /// The disk sync time that this replica reports in heartbeat replies. While the ledger is stalled, it is at least the stall limit,
+    /// since a hung disk completes no sync that could be measured.
     func reportedSyncTime(at now: Instant) -> TimeSpan { max(effectiveSyncTime, ledgerStall(at: now) == nil ? .zero : settings.stallLimit) }
 
     /// The delay that this replica adds to a write: its disk's sync time, or the stalls of a CPU-starved node if those are longer.
@@ -35,8 +36,9 @@ extension Group {
         return other * 3 <= own
     }
 
-    /// Whether this leader's node is starved of CPU, and the follower's is not (docs/internals/leadership.md, "Starving nodes"). A node
-    /// reports starvation two stalls before it hands over, so nodes that are overloaded together keep their leaders.
+    /// Whether a handover to this follower would help: the leader's node is starved of CPU, and the follower's is not
+    /// (docs/internals/leadership.md, "Starving nodes"). A node reports its starvation two stalls before it would hand over itself. So if
+    /// all nodes are overloaded together, each learns that in time, and no leadership moves.
     func wouldRelieveStarvation(_ follower: Follower, _ now: Instant) -> Bool {
         guard isStarvedOfCPU, now >= backoff.nextHandoverAt, let other = follower.syncTime else { return false }
         return other < settings.baseElectionTimeout
@@ -44,8 +46,8 @@ extension Group {
 
     var isStarvedOfCPU: Bool { settings.starvationFactor >= BackoffFactor.timeouts.maximum }
 
-    /// Whether the follower's disk is slow, and takes over 1.5 times as long as this replica. That is half the factor in `hasFasterDisk`,
-    /// so that varying times do not move leadership back and forth.
+    /// Whether the follower's disk is slow, and its syncs take over 1.5 times as long as this replica's. `hasFasterDisk` uses a factor of
+    /// 3. The gap between the factors keeps varying sync times from moving leadership back and forth.
     func hasSlowerDisk(_ follower: Follower) -> Bool {
         follower.syncTime.map { $0 >= DiskHealth.slowSyncThreshold && $0 * 2 > effectiveSyncTime * 3 } ?? false
     }

@@ -1,7 +1,7 @@
 /// Pre-vote and phase 1 on the candidate's side.
 extension Group {
-    /// Whether this replica can lead. A leader reads from its table, and proposes above its chosen index. So it needs a full table that is
-    /// up to date with its own log.
+    /// Whether this replica can lead. A leader answers reads from its table, so it must not be a witness, must not await a snapshot, and
+    /// must have replayed its log after the start.
     private var mayLead: Bool { isVoter && !isWitness && catchUp.snapshot == nil && table.hasReplayedLog }
 
     /// When this replica becomes a candidate, unless a leader contacts it first.
@@ -22,7 +22,7 @@ extension Group {
         } else if now >= candidacy.endsAt {
             election.recordTimeout(of: candidacy)
             endCandidacy(now)
-            // The parts of a promise or fetch are not arriving. Another candidate may have better links, so back off.
+            // The transfer of a large promise or of fetched entries has stalled. Back off, since another candidate may have better links.
             if now >= candidacy.lastProgressAt + settings.transferTimeout { election.backOff(until: now + settings.electionTimeout * 2) }
         } else if now >= candidacy.deadline {
             requestVotes(now, &output)
@@ -69,7 +69,8 @@ extension Group {
         send(.prepare(message), backedBy: durable, to: node, &output)
     }
 
-    /// Extends the timeout of phase 1, because a live peer is still sending a promise or fetched entries. Pre-votes are refused meanwhile.
+    /// Extends the timeout of phase 1, because a live peer is still sending a promise or fetched entries. This replica also keeps refusing
+    /// other candidates' pre-votes meanwhile.
     mutating func extendCandidacy(withProgress: Bool, _ now: Instant) {
         guard candidacy?.isPreVoting == false else { return }
         candidacy?.recordPeerMessage(withProgress: withProgress, at: now)
@@ -91,15 +92,15 @@ extension Group {
         let isGranted = isPossible && now >= preVotesAllowedFrom
         send(.preVoteReply(PreVoteReply(ballot: message.ballot, isGranted: isGranted, promised: promised)), to: candidate, &output)
         if isPossible, !isGranted, preVotesAllowedFrom < now + settings.voteRetryInterval { election.earlyPreVote = message }
-        // If two candidates pre-vote at the same time, the lower-ranked one yields. One that has already waited for an election timeout
-        // does not: it is far from its quorum, and needs the answers to learn how long an election takes.
+        // If two candidates pre-vote at the same time, the lower-ranked one yields, unless it has already waited for an election timeout.
+        // Its quorum is then far away, and it needs the answers to measure how long an election takes.
         let isYoung = candidacy.map { $0.isPreVoting && now < $0.lastProgressAt + settings.electionTimeout } ?? false
         guard isGranted, candidacy == nil || isYoung && tieBreakRank(of: candidate) > tieBreakRank(of: identity.node) else { return }
         if settings.isBackoffEnabled, election.tryYieldToOtherCandidate(at: now, settings) { candidacy = nil }
     }
 
-    /// The earliest time at which this replica grants a pre-vote. After a restart it first waits for a live leader to make contact. That
-    /// leader sends a heartbeat as soon as it has answered the handshake.
+    /// The earliest time at which this replica grants a pre-vote. After a restart it gives a live leader time to make contact first, which
+    /// a leader does with a heartbeat right after the startup handshake.
     private var preVotesAllowedFrom: Instant {
         let isIntroduced = handshake.isRequired && peers.haveAllAnswered
         return max(election.leaderTimeoutAt(settings), max(grant.endsAt, isIntroduced ? .zero : election.startupEndsAt))
@@ -117,8 +118,8 @@ extension Group {
         if now >= earlyPreVoteDueAt, let message = election.earlyPreVote.take() { answer(message, now, &output) }
     }
 
-    /// Postpones this replica's election while the candidate that it has promised is in phase 1. A second candidate would only force that
-    /// one to start over.
+    /// Postpones this replica's own election while the candidate whose ballot it has promised is in phase 1. A competing candidacy would
+    /// only force that candidate to start over.
     private mutating func waitForCandidate(_ now: Instant) {
         election.extend(from: now)
         if candidacy?.isPreVoting == true { candidacy = nil }
@@ -126,11 +127,13 @@ extension Group {
 
     mutating func handle(_ message: PreVoteReply, from voter: MemberID, _ now: Instant, _ output: inout Output) {
         election.observe(message.promised)
-        // Count a grant as late only between two candidacies. Successive pre-votes share a ballot, so during one it may be on time.
+        // Treat a granted pre-vote as late only while no candidacy runs. Successive pre-votes use the same ballot, so during a candidacy
+        // the reply may belong to the current one.
         if candidacy == nil, message.isGranted { election.recordLateAnswer(to: message.ballot, isPreVote: true, at: now, settings) }
         if candidacy?.isPreVoting == false, message.promised == candidacy?.ballot, awaitsPromiseOrFetchParts {
             extendCandidacy(withProgress: false, now)
-            // Direct the fetch to a live acceptor again. It may have moved on to a peer that is down, and would wait there for seconds.
+            // Point the fetch of missing slots at an acceptor that has promised. After a timeout, the fetch may have moved on to a peer
+            // that is down, and would wait there for seconds.
             leadIfQuorumPromised(now, &output)
         }
         guard candidacy?.isPreVoting == true, message.ballot == candidacy?.ballot else { return }
@@ -181,8 +184,9 @@ extension Group {
         startPhaseOne(releasing: message, now, &output)
     }
 
-    /// Becomes leader once a quorum has promised, and this replica has every slot that the quorum knows to be chosen. It fetches from an
-    /// acceptor that is ahead, but does not wait for it if the others are a quorum: that acceptor may have lost the slots.
+    /// Becomes leader once a quorum has promised, and this replica has every slot that the quorum knows to be chosen. It fetches missing
+    /// slots from the acceptor that is furthest ahead. If the other acceptors form a quorum, it does not wait for that one, which may have
+    /// lost the slots.
     mutating func leadIfQuorumPromised(_ now: Instant, _ output: inout Output) {
         guard let candidacy, case .preparing(_?) = candidacy.phase, !candidacy.awaitsLeaseHolders else { return }
         let complete = candidacy.promises.filter(\.isComplete)

@@ -1,8 +1,8 @@
 /// Moves leadership without an outage. The leader takes no new commands, and waits until everything is chosen and the target has
 /// acknowledged it. Then it gives up its lease, and asks the target to become a candidate (Ongaro's thesis, §3.10).
 extension Group {
-    /// Cancels an overdue handover, or begins one. The reasons for one, by priority: a follower is connected to more voters; this disk is
-    /// slow or this node starved of CPU; another node is the preferred leader; this disk is full.
+    /// Cancels a handover that has timed out, or begins one. The reasons for a handover, by priority: a follower is connected to more
+    /// voters; this node has a slow disk or is starved of CPU; another node is the preferred leader; this node's disk is full.
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
         if let handover = current.handover {
@@ -37,7 +37,8 @@ extension Group {
         let timeout = settings.handoverTimeout + (roundTripIfDistant(to: target) ?? .zero)
         leadership?.beginHandover(to: target, deadline: now + timeout)
         output.notices.append(.handsOver(to: target))
-        // Don't wait for the slots in flight if a slow disk or a starved node would miss the deadline. The successor recovers them.
+        // With a slow disk or too little CPU, waiting for the slots in flight would exceed the handover's deadline. So give up the lease
+        // now. The successor recovers those slots.
         if slowSyncTime != nil || isStarvedOfCPU { releaseLease(to: target, now, &output) }
     }
 
@@ -61,7 +62,8 @@ extension Group {
     private mutating func releaseLease(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let release = leadership?.handoverMessage else { return }
         if let roundTrip = roundTripIfDistant(to: target) {
-            // The target's first heartbeat arrives after two round trips. No other replica should campaign before then.
+            // The new leader's first heartbeat takes two round trips to arrive. Ask for a longer lease, so that nobody else campaigns
+            // earlier.
             let span = settings.lease * timeoutFactor() + roundTrip * 2
             sendHeartbeats(now, askingFor: span, &output)
             grant.extend(for: release.ballot, until: now + span)
@@ -84,8 +86,8 @@ extension Group {
         canLead(follower) && follower.hasFreeSpace && follower.isStablyCaughtUp(at: now, settings)
     }
 
-    /// Like `isFitSuccessor`, but accepts older replies, since a CPU-starved leader reads every reply late. A reply from before the group was
-    /// quiescent is too old, though: it would hide that the follower is starved too.
+    /// Like `isFitSuccessor`, but also accepts a follower whose last reply is older, since a CPU-starved leader reads every reply late. A
+    /// reply from before the group became quiescent does not count: the follower may have become starved too since then.
     private func isFitForStarvingLeader(_ follower: Follower, _ now: Instant) -> Bool {
         canLead(follower) && follower.hasFreeSpace && follower.isCurrent && follower.hasReported(within: settings.peerTimeout, at: now)
     }
@@ -114,13 +116,14 @@ extension Group {
         chosen.newest?.members.count { $0.isVoter && ($0.node == identity.node || connectedPeers.contains($0.node)) } ?? 0
     }
 
-    /// Whether the follower is connected to as many voters as this leader, or has not said. With fewer, it would hand leadership back.
+    /// Whether the follower is connected to at least as many voters as this leader, or has not reported its count. A follower with fewer
+    /// connections would only hand leadership back.
     private func hasEnoughConnectivity(_ follower: Follower) -> Bool {
         follower.connectedVoterCount == 0 || follower.connectedVoterCount >= connectedVoterCount
     }
 
-    /// Begins a handover to a follower that is connected to more voters, and returns whether it did. Its lead must have lasted a while,
-    /// since one end of a restored stream notices it before the other, and an overloaded node reads replies late.
+    /// Begins a handover to a follower that is connected to more voters than this leader, and returns whether it did. The difference must
+    /// have lasted a while: the two ends notice a restored stream at different times, and an overloaded node reads replies late.
     private mutating func tryHandOverForConnectivity(_ now: Instant, _ output: inout Output) -> Bool {
         let better = leadership?.followers.filter { follower in
             isLiveSuccessor(follower, now) && follower.hasFreeSpace

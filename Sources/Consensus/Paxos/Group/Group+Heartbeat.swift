@@ -5,7 +5,8 @@ extension Group {
         guard let current = leadership else { return }
         let stallLimit = settings.stallLimit + settings.backoffExtraTime
         if let stall = ledgerStall(at: now), stall > stallLimit { return resign(.ledgerStalled(stall), now, &output) }
-        // Resign over a stalled table only if a follower's table is ahead. Otherwise all tables are busy with the same slow entry.
+        // If this leader's table has stopped applying entries, resign only if a follower has applied more. Otherwise all replicas are busy
+        // with the same slow entry.
         if let since = table.busySince, now - since > stallLimit,
             current.followers.contains(where: { canLead($0) && $0.isAhead(of: table.appliedUpTo, for: settings.stallLimit / 2, at: now) })
         {
@@ -13,7 +14,8 @@ extension Group {
         }
         let heardAt = max(quorumConfirmedAt ?? current.since, current.since)
         if heardAt > current.since, heardAt > now - settings.baseElectionTimeout { election.resetExtraQuorumWait() }
-        // Wait longer on a node with many active leaders. Replies may sit in its own queue, and an election would only add load.
+        // On a node that leads many active groups, wait longer before stepping down for lack of a quorum. The replies may just be waiting
+        // in this node's queue, and an election would only add load.
         let silenceMax =
             settings.baseElectionTimeout * 2 * max(hasManyActiveLeaders ? 5 : 1, largeEntryTimeoutFactor()) + settings.backoffExtraTime
         if now - heardAt > silenceMax + election.extraQuorumWait, heardAt != .distantFuture {
@@ -38,8 +40,8 @@ extension Group {
         if let sentAt = leadership?.lastHeartbeatTime, sentAt < now { sendHeartbeats(now, &output) }
     }
 
-    /// Drops all leases and the staleness bound after a machine pause, during which the clock stood still and another replica may have been
-    /// elected. Leases that this replica has granted just last longer than needed, which does no harm.
+    /// Discards this replica's leases and its table's staleness bound after a machine pause: the clock stood still, and another leader may
+    /// have been elected. Leases that this replica has granted to others just last longer than needed, which does no harm.
     mutating func machinePauseDetected(_ now: Instant) {
         let since = now + TimeSpan(nanoseconds: 1)
         freshness = Freshness(notBefore: since)
@@ -47,7 +49,7 @@ extension Group {
         leadership?.invalidateLease(before: since)
     }
 
-    /// - Parameter longGrant: how long the followers should refrain from an election, if that is longer than a lease.
+    /// Sends a heartbeat to each follower. `longGrant` asks them to start no election for that long, if it exceeds the usual lease.
     mutating func sendHeartbeats(
         _ now: Instant, hasManyActiveLeaders: Bool = false, askingFor longGrant: TimeSpan? = nil, _ output: inout Output
     ) {
@@ -61,7 +63,8 @@ extension Group {
         let holdsLease = leaseHolds(at: now)
         let confirmed = quorumConfirmedAt
         let horizon: Slot = horizon
-        // Ask for a lease of full length if the node's shared heartbeats, or the read leases of a large group, will build on it.
+        // Ask for the longest lease if shared heartbeats are to renew it, if the node is overloaded, or if read leases depend on it. They
+        // do where a quorum needs more than one follower.
         let isFull = offer != nil || hasManyActiveLeaders || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
         let wanted: TimeSpan =
             !settings.usesLeases
@@ -69,18 +72,21 @@ extension Group {
         let lease =
             leadership?.leaseDurations.recordRequestedDuration(for: wanted, at: now, lastAskedAt: current.lastHeartbeatTime, settings)
             ?? .zero
-        // The leader relies only on `lease`. A longer grant just keeps the followers from starting an election.
+        // The leader itself trusts its lease only for the duration `lease`. Asking for more just keeps the followers from starting an
+        // election.
         let longest = longGrant ?? settings.lease * timeoutFactor()
         let askedLease = longest > settings.lease ? longest : lease
         if current.isReady, let confirmed {
-            // Update the leader's own staleness bound. Its horizon covers all writes acknowledged up to when it last certainly led.
+            // Update the staleness bound of the leader's own table. All writes acknowledged up to the last moment at which it certainly led
+            // are in slots up to `horizon`.
             freshness.record(probe: holdsLease ? now : min(confirmed, now), requiredSlot: horizon, appliedUpTo: table.appliedUpTo)
         }
         for (index, follower) in current.followers.enumerated() {
             let boot = peers[follower.node]?.boot
             let probe = leadership?.followers[index].takeProbeToEcho(of: boot, quorumConfirmedAt: confirmed, holdsLease: holdsLease)
             let acknowledged = Acknowledgement(ballot: current.ballot, upTo: follower.acknowledged)
-            // With an offer of quiescence, announce the full chosen index, since a follower accepts once it has applied what is announced.
+            // When offering quiescence, announce the true chosen index, since a follower accepts the offer once it has applied up to that
+            // index.
             let announcedChosenUpTo = offer == nil ? follower.window.chosenIndexToAnnounce(of: chosenUpTo, in: log) : chosenUpTo
             let message = Heartbeat(
                 ballot: current.ballot, ballotFirstSlot: current.first, chosenUpTo: announcedChosenUpTo, sentAt: now,
@@ -118,7 +124,7 @@ extension Group {
 
     mutating func handle(_ message: HeartbeatReply, from memberID: MemberID, _ now: Instant, _ output: inout Output) {
         guard message.ballot == leadership?.ballot, let index = leadership?.index(of: memberID) else { return }
-        // Replies to heartbeats from before `since` do not count for the lease. A reply from the future would be a forgery or a bug.
+        // Ignore replies to heartbeats sent before the election or a machine pause. A send time in the future would be a forgery or a bug.
         guard let since = leadership?.since, message.sentAt >= since, message.sentAt <= now else { return }
         let wasSilent = leadership?.followers[index].hasGoneSilent(at: now, settings) == true
         let boot = peers[memberID.node]?.boot ?? .unknown

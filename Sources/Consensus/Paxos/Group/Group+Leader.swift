@@ -24,10 +24,10 @@ extension Group {
             ? 0 : max(0, min(settings.alpha - open, settings.alpha + settings.applyQueueEntriesMax - unapplied))
     }
 
-    /// How many bytes of commands this leader can accept now. The last command may exceed it.
+    /// How many more bytes of commands this leader can accept now. The last command of a batch may overshoot this.
     package var proposalByteCapacity: Int { max(0, settings.leaderLogBytesMax - log.byteCount) }
 
-    /// Proposes entries in the next slots. They get `stamp` or the previous entry's stamp, whichever is greater.
+    /// Proposes entries in the next slots. Their timestamp is `stamp`, or that of the previous entry if it is later.
     mutating func propose(_ contents: [Entry.Content], stamp: Stamp = .zero, origins: [NodeID] = [], _ now: Instant, _ output: inout Output)
     {
         guard !contents.isEmpty, let entries = leadership?.propose(contents, stamp: stamp) else { return }
@@ -36,7 +36,8 @@ extension Group {
         planMarks(forClientsAt: origins)
     }
 
-    /// Sends new entries to the followers while it writes them. The leader's own vote counts once its write is durable.
+    /// Appends new entries to the log, and sends them to the followers without waiting for the local write. The leader's own vote counts
+    /// only once that write is synced.
     private mutating func append(_ entries: [SlottedEntry], _ now: Instant, _ output: inout Output) {
         acceptor.acceptOwn(entries, into: &log)
         writeAcceptance(of: entries, now, &output)
@@ -79,7 +80,8 @@ extension Group {
     mutating func record(_ acknowledgement: Acknowledgement, of memberID: MemberID, at index: Int, _ now: Instant) {
         guard let first = leadership?.first, acknowledgement.ballot == leadership?.ballot else { return }
         leadership?.followers[index].window.acknowledge(upTo: acknowledgement.upTo, in: log, settings, at: now)
-        // Remember the acknowledgement only if it covers a slot of this ballot. Otherwise its sender may have stored nothing.
+        // Remember the acknowledgement, to detect a later rollback of its sender, only if it covers a slot proposed under this ballot.
+        // Otherwise the sender may have stored nothing.
         if acknowledgement.upTo >= first { peers.record(acknowledgement, of: memberID) }
     }
 
@@ -99,7 +101,7 @@ extension Group {
         }
     }
 
-    /// Resends to a follower that has been silent, or that answers heartbeats and acknowledges nothing new.
+    /// Resends entries to a follower that has been silent, or that answers heartbeats but acknowledges nothing new.
     mutating func resendAfterStall(at index: Int, _ now: Instant, _ output: inout Output) {
         guard let missing = leadership?.followers[index].acknowledged.next else { return }
         switch leadership?.followers[index].window.planRepair(in: log, settings, at: now) {
@@ -129,8 +131,8 @@ extension Group {
         return acknowledged[configuration.quorum - 1]
     }
 
-    /// Advances the chosen index. A slot is chosen once a quorum of the configuration that governs it has acknowledged it. The index also
-    /// waits for the holders of read leases.
+    /// Advances the chosen index. A slot counts as chosen once it has been acknowledged by a quorum of its configuration, and by every
+    /// follower that holds a read lease.
     mutating func advanceChosen(_ now: Instant, _ output: inout Output) {
         guard let leadership else { return }
         while true {
@@ -146,9 +148,9 @@ extension Group {
         }
     }
 
-    /// Gives up the lease, and immediately becomes a candidate under a higher ballot. The members of a new configuration may never have
-    /// promised this leader's ballot. Without a new phase 1, a candidate with a lower ballot could fetch that configuration and get a slot
-    /// chosen by those members.
+    /// Steps down, and immediately runs phase 1 again under a higher ballot. This is needed after a change of members, since the new ones
+    /// may never have promised this leader's ballot. A candidate with a lower ballot could then learn of the new configuration, and get a
+    /// slot chosen by those members.
     private mutating func restartPhaseOne(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
         guard let release = leadership?.handoverMessage else { return }
         stepDown(reason, now, &output)

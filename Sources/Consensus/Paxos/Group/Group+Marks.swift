@@ -2,13 +2,13 @@ import DecreeInvariants
 
 /// Lets followers learn that a slot is chosen before the leader does (docs/internals/distance.md, "Early learning").
 extension Group {
-    /// Whether the leader may let followers learn slots early, and grant read leases. Neither is safe while the members change.
+    /// Whether the leader may grant read leases, and let followers count votes themselves (`Mark`). Neither is safe while members change.
     var mayMarkOrGrantReads: Bool { isReadable && level >= .floor && !isChangeInFlight }
 
     /// The highest slot that any replica may regard as chosen. Valid while this replica holds the leader's lease or a read lease.
     package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.lease == nil ? .none : acceptor.upTo)) }
 
-    /// The entries after `slot`, up to the horizon, that are not known to be chosen.
+    /// The entries after `slot` that this replica does not know to be chosen, although another replica may (see `horizon`).
     package func unchosenEntries(after slot: Slot) -> [SlottedEntry] {
         stride(from: max(slot, chosenUpTo).next, through: horizon, by: 1).map { slot in
             guard let entry = log[slot] else { violated("a replica has every open slot up to its horizon") }
@@ -18,10 +18,12 @@ extension Group {
 
     // MARK: The leader
 
-    /// Picks the followers that may count the votes for the slots proposed so far: those with read leases, and those whose clients wait.
+    /// Picks the followers that will get a `Mark` for the slots proposed so far, and so may count the votes themselves: those with read
+    /// leases, and those in `nodes`, whose clients wait for these slots.
     mutating func planMarks(forClientsAt nodes: [NodeID]) {
         guard !nodes.isEmpty || leadership?.hasReadLeaseHolders == true, let current = leadership, mayMarkOrGrantReads else { return }
-        // If a quorum needs more than the leader and one follower, marks help only if leaseholders send their acknowledgements around.
+        // If a quorum needs more than the leader and one follower, a follower can count one only with the votes of other followers. Only
+        // holders of read leases send it those.
         guard otherVotesNeeded == 1 || current.hasReadLeaseHolders else { return }
         for (index, follower) in current.followers.enumerated() where canLead(follower) {
             if follower.readLeaseState.holdsLease || nodes.contains(follower.node) {
@@ -30,7 +32,8 @@ extension Group {
         }
     }
 
-    /// Sends the pending marks, which let followers count votes themselves. A mark covers only slots that the leader has synced.
+    /// Sends the pending `Mark` messages, each of which lets a follower count votes itself. They cover only slots that the leader has
+    /// synced.
     mutating func sendMarks(backedBy durable: DurableClaim, _ output: inout Output) {
         guard leadership?.hasUnsentMarks == true, let current = leadership else { return }
         for (index, follower) in current.followers.enumerated() {

@@ -1,7 +1,7 @@
 /// The members that an operator has requested. The request expires soon, since the operator may change their mind. `decree apply` repeats
 /// it until the group has these members.
 struct MemberRequest: Hashable, Sendable {
-    /// Ascending.
+    /// The requested members' nodes, ascending.
     let nodes: [NodeID]
     let expiresAt: Instant
 }
@@ -9,8 +9,9 @@ struct MemberRequest: Hashable, Sendable {
 /// Changes the members and the feature level through the log, one change at a time. A newcomer joins as a learner, and votes once it has
 /// caught up (docs/internals/membership.md, "Replacing a member" and "Changing members").
 extension Group {
-    /// Whether a configuration or settings entry of this ballot is not chosen yet, or a configuration does not govern all open slots yet.
-    /// The two kinds exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
+    /// Whether a change of members or of replicated settings is in progress: its entry is not chosen yet, or the new configuration does not
+    /// govern all open slots yet. Only one change of either kind may run at a time, since the leader has to know all members to check that
+    /// they support new settings, and has to know the settings to admit a new member.
     var isChangeInFlight: Bool {
         isConfigurationPending || log.reconfigurationSlots.contains { $0 > chosenUpTo && log[$0]?.ballot == acceptor.ballot }
     }
@@ -21,7 +22,7 @@ extension Group {
         if isConfigurationPending {
             return proposeNoOperations(after: current.last, upTo: newest.slot.advanced(by: settings.alpha - 1), now, &output)
         }
-        // A former member learns of its removal from the log, so the leader serves it until it falls silent.
+        // Keep replicating to a removed member until it falls silent, since it learns of its removal from the log.
         if current.followers.contains(where: { !chosen.isMember($0.memberID) }) {
             leadership?.followers = current.followers.filter {
                 chosen.isMember($0.memberID) || current.timeSinceReply(of: $0, at: now) <= settings.peerTimeout
@@ -30,13 +31,13 @@ extension Group {
         if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
         guard let learner = newest.configuration.nextLearner, !isChangeInFlight else { return }
         let next = newest.configuration.next(with: Configuration.Member(learner.memberID))
-        // If the quorum's size stays the same, no write will wait for the new voter, so it need not have kept up for long.
+        // If promoting the learner does not enlarge the quorum, no write will wait for it, so it only has to be up to date right now.
         guard hasCaughtUp(learner, now) || next.quorum == newest.configuration.quorum && isCurrent(learner, now) else { return }
         output.notices.append(.promotes(learner.node))
         propose([.configuration(next)], now, &output)
     }
 
-    /// Proposes no-operations, so that a configuration governs soon even without writes.
+    /// Fills the slots up to `end` with no-operations. A new configuration takes effect only α slots later, and there may be no writes.
     private mutating func proposeNoOperations(after last: Slot, upTo end: Slot, _ now: Instant, _ output: inout Output) {
         // Limit the batch, since a large one would leave slow nodes no time for heartbeats.
         let count = min(last.distance(to: end), proposalCapacity, settings.noOperationsInFlightMax - chosenUpTo.distance(to: last))
@@ -50,8 +51,8 @@ extension Group {
         propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
     }
 
-    /// The higher feature level that every member supports, if any. Two levels need no confirmation: the oldest supported one, since older
-    /// programs are refused, and the one that the first members reported during the bootstrap.
+    /// The feature level to raise the group to, or nil. Normally every member must have reported that it supports that level. Two levels
+    /// need no report: `floor`, since older releases can't connect, and the level that the first members reported during the bootstrap.
     func nextFeatureLevel(_ now: Instant) -> FeatureLevel? {
         let certain = max(.floor, chosen.newest?.number == 1 ? chosen.firstLevel : .floor)
         if level < certain { return certain }
@@ -70,8 +71,8 @@ extension Group {
         let next = newest.next(with: Configuration.Member(newcomer.memberID, isVoter: false))
         // Every quorum has to include a full replica, both while the newcomer is a learner and once it votes.
         guard !next.members.hasWitnessQuorum, !next.members.filter(\.isVoter).hasWitnessQuorum else { return .refused(.tooManyWitnesses) }
-        // This keeps a live member from being replaced by mistake. Silence does not prove that it is dead, and safety does not depend on
-        // it.
+        // Replace only a member that has fallen silent, so that a live one is not replaced by mistake. Silence does not prove that it is
+        // dead, but safety does not depend on that.
         guard current.timeSinceReply(of: current.follower(at: node), at: now) > settings.peerTimeout else {
             return .refused(.memberMayBeAlive)
         }
@@ -111,7 +112,7 @@ extension Group {
             if case .proposed = proposeReplacement(of: learner.node, now, &output) { return }
         }
         let newcomers = nodes.filter { newest.member($0) == nil }.compactMap { peers.newcomer(at: $0) }
-        // The level may have risen since the request was accepted.
+        // Check the newcomers' feature levels again: the group's level may have risen since the request was accepted.
         guard newcomers.allSatisfy({ $0.level >= level }) else { return }
         let learners = newcomers.map { Configuration.Member($0.memberID, isVoter: false) }
         guard learners.isEmpty else { return propose(members: newest.members + learners, after: newest, now, &output) }
@@ -119,7 +120,8 @@ extension Group {
         guard wanted.count == nodes.count, wanted.allSatisfy({ $0.isVoter || hasCaughtUp($0, now) }) else { return }
         // Wait until most of the new members are up. Otherwise the group would lose its quorum.
         guard wanted.count(where: { isUpAndCurrent($0, now) }) > wanted.count / 2 else { return }
-        // A new witness lacks the older slots. So wait until no full replica needs them from the members that leave.
+        // A new witness lacks the older log entries. So wait until all full replicas have caught up, and no longer need those entries from
+        // the members that leave.
         if wanted.contains(where: \.isWitness),
             wanted.hasWitnessQuorum || wanted.contains(where: { !$0.isWitness && !isUpAndCurrent($0, now) })
         {
@@ -157,14 +159,15 @@ extension Group {
     private func hasCaughtUp(_ learner: Configuration.Member, _ now: Instant) -> Bool {
         guard let leadership, let follower = leadership.followers.first(where: { $0.memberID == learner.memberID }) else { return false }
         guard follower.isStablyCaughtUp(at: now, settings), let since = follower.caughtUpSince else { return false }
-        // Also accept a learner that has kept up for long. Under steady writes, a distant one always lags by a round trip.
+        // A learner has caught up if it lacks few slots, or has kept pace for a long time. Under steady writes, a distant learner always
+        // lacks a round trip's worth of slots.
         return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8
             || now - since >= settings.stableTimeBeforeHandover * 4
     }
 
     // MARK: Being removed
 
-    /// When a learner without leader contact asks whether it is still a member. A voter finds out by asking for votes.
+    /// When a learner that hears nothing from a leader asks its peers whether it is still a member. A voter learns that by campaigning.
     var membershipCheckDueAt: Instant {
         guard leads == nil, !isVoter, chosen.isMember(identity.memberID) else { return .distantFuture }
         return election.lastContactAt + settings.peerTimeout

@@ -24,11 +24,12 @@ extension Group {
         else { return false }
         let newest = peers.newerConfiguration ?? chosen.newest
         let isKnown = chosen.isMember(sender.memberID) || peers.newerConfiguration?.names(sender.memberID) ?? false
-        // Accept messages of a replaced member, whose votes unchosen slots may still need. Replies stay addressed to its successor.
+        // Accept messages from a member that has been replaced, since open slots may still need its votes. Replies still go to the new
+        // incarnation on that node.
         let hasOtherIncarnation = newest?.member(sender.node).map { $0.incarnation != sender.incarnation } ?? false
         if case .introduction(let message) = envelope.message {
             guard hasOtherIncarnation || isBootstrapped && !isKnown else { return validateEnvelope(message, in: envelope, now, &output) }
-            // A replica that still considers itself a member is not a newcomer.
+            // Record the sender as a replica that could be added, unless it still considers itself a member.
             if message.stage == .bootstrapping || message.stage == .notMember {
                 peers.record(newcomer: sender, supporting: message.supportedLevel)
             }
@@ -38,8 +39,8 @@ extension Group {
             (envelope.to.incarnation == .unknown || envelope.to.incarnation == identity.incarnation)
             && (envelope.to.boot == .unknown && !identity.boot.hasRandomPart || envelope.to.boot == identity.boot)
         guard isBootstrapped, isForMe, isKnown, hasOtherIncarnation || peers.acceptSenderBoot(sender) else {
-            // The introduction lets the sender address its next messages correctly, and reveals if either replica is no longer a member. An
-            // introduction never gets this correction, so two replicas can't correct each other for ever.
+            // Answer with an introduction, so that the sender can address its next messages correctly, and either side learns if it is no
+            // longer a member. Introductions themselves are never answered this way, so this can't loop.
             let mayJoin = bootstrap.recordJoinPoint(envelope) && catchUp.snapshot == nil
             introduce(
                 to: sender.node, wantsAnswer: mayJoin || isBootstrapped && !isKnown && envelope.configuration > newest?.number ?? 0, &output
@@ -57,14 +58,16 @@ extension Group {
             let evidence = handshake.rollbackEvidence(in: envelope, promised: promised, chosenUpTo: chosenUpTo, log: log)
         else { return false }
         loseMembership(.olderCopy(evidence, rememberedBy: envelope.from.node), now, &output)
-        // Learn the level here: this peer's other messages are ignored, and the node's clients need to know which commands are allowed.
+        // Take the group's feature level from this message, since the peer's other messages are ignored. This node still needs the level to
+        // know which client commands are allowed.
         if case .introduction(let message) = envelope.message, message.stage == .bootstrapped {
             bootstrap.learnLevel(of: envelope.from.node, from: message)
         }
         return true
     }
 
-    /// Returns whether the sender has answered the handshake, and all other peers have too or timed out. Asks a silent sender again.
+    /// Returns whether the startup handshake allows handling messages from `sender`: it has answered, and every other peer has answered or
+    /// timed out. If `sender` has not answered, asks it again.
     private mutating func ensureHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard handshake.isRequired else { return true }
         guard peers[sender]?.hasAnswered == false else { return handshake.hasFinished(with: peers, at: now) }
@@ -84,11 +87,11 @@ extension Group {
 
     // MARK: Peers' starts
 
-    /// Handles the handshake part of a member's introduction. Returns false if it comes from an earlier boot than the remembered one, or
-    /// from an older copy of the directory.
+    /// Does the startup `Handshake` for a member's introduction. Returns false if the introduction has to be ignored: it comes from an
+    /// earlier process of the peer than the remembered one, or from an older copy of its directory.
     private mutating func validateEnvelope(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         let sender = envelope.from
-        // A replica that is not a member yet does not know who the members are.
+        // Until it is bootstrapped, a replica does not know the members, so it accepts any sender as a peer.
         if !isBootstrapped { peers.include([sender.node]) }
         guard let known = peers[sender.node] else { return false }
         if envelope.to.boot == identity.boot {
@@ -99,13 +102,14 @@ extension Group {
         guard sender.boot.hasRandomPart || known.boot.hasRandomPart else { return peers.acceptSenderBoot(sender) }
         let isFirst = known.incarnation != sender.incarnation || known.boot == .unknown
         if !isFirst, sender.boot == known.boot { return true }
-        // Require a higher count of starts, since equal counts mean two copies of one directory. A boot without a random number comes from
-        // an older release, which can't open newer files.
+        // Accept a different boot only if its start count is higher: equal counts mean two copies of one directory. Also refuse a boot
+        // without a random part, which comes from an older release that can't open newer files.
         guard isFirst || sender.boot > known.boot && sender.boot.count > known.boot.count else {
             if message.wantsAnswer { introduce(to: sender.node, wantsAnswer: false, &output) }
             return false
         }
-        // Store the new boot only after an answer, which proves that the peer's ledger holds the boot that is remembered here.
+        // Store the peer's new boot only once the peer has answered a message addressed to its old one. That proves that its ledger knows
+        // the old boot, and was not rolled back.
         if isFirst || !message.wantsAnswer, let memory = peers.beginStoringBoot(sender) {
             write(peers: [memory], now, &output)
             durability.holdUntilSynced(.storePeerBoot(sender))

@@ -20,7 +20,8 @@ extension Group {
         return backoff.nextHandoverAt > since ? min(end, backoff.nextHandoverAt) : end
     }
 
-    /// Offers quiescence if the group is idle, and returns its ID for the node's shared heartbeats. Otherwise wakes it and returns nil.
+    /// If the group is idle, offers its followers to stop the heartbeats (quiescence), and returns the group's ID in the node's shared
+    /// heartbeats. Otherwise ends any quiescence, and returns nil.
     mutating func offerQuiescence(_ now: Instant) -> HeartbeatGroupID? {
         guard let heartbeatID, isIdleForQuiescence(now) else {
             endQuiescence()
@@ -44,7 +45,7 @@ extension Group {
         quiescence = isAgreed ? quiescence ?? .leads(since: now) : nil
     }
 
-    /// Whether ticks would do nothing but send heartbeats.
+    /// Whether the group is idle: its leader has nothing to do but send heartbeats.
     private func isIdleForQuiescence(_ now: Instant) -> Bool {
         guard let leadership, leadership.isStable, appliedUpTo == leadership.last, durability.unsyncedSince == nil, hasFreeSpace,
             leadership.hasSentNoEntries(for: settings.quiescenceThreshold, at: now), isLeaseRecent(now), !isConfigurationPending,
@@ -57,7 +58,8 @@ extension Group {
             let mayTakeOver = canLead(follower) && (isPreferred || follower.betterConnectedSince != nil || isFaster)
             guard isVoter(follower) else { return false }
             if isSilent(follower, now) { return !follower.readLeaseState.holdsLease }
-            // Stay awake until read leases are as they should be, since shared heartbeats only renew them, and can't grant or end one.
+            // Do not become quiescent while a read lease has yet to be granted or ended, since shared heartbeats can only renew read
+            // leases.
             return isCurrent && !mayTakeOver && follower.readLeaseState.holdsLease == shouldHoldLease(follower)
         }
     }
@@ -70,7 +72,8 @@ extension Group {
 }
 
 extension Input {
-    /// Whether this input wakes a quiescent group. All do, except those through which a group becomes quiescent.
+    /// Whether this input wakes a quiescent group. All inputs do, except ticks and the messages that arrive while a group becomes
+    /// quiescent.
     var endsQuiescence: Bool {
         switch self {
         case .ticked: false

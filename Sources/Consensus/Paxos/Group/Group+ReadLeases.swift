@@ -10,7 +10,8 @@ extension Group {
 
     // MARK: The leader
 
-    /// Whether the follower should have a read lease once it keeps up. It needs streams, or it could not receive large entries.
+    /// Whether the follower should get a read lease once it keeps up. It must be connected by stream, or it could not receive large
+    /// entries.
     func shouldHoldLease(_ follower: Follower) -> Bool {
         settings.reads == .everywhere && canLead(follower) && connectedPeers.contains(follower.node) && !hasSlowerDisk(follower)
     }
@@ -40,7 +41,8 @@ extension Group {
         send(.readGrant(ReadGrant(ballot: reply.ballot, probe: reply.probe, lease: span, requiredSlot: slot)), to: node, &output)
     }
 
-    /// Records a granted read lease. Until `end`, this leader waits for the follower, and promises no other ballot.
+    /// Records that a follower was granted a read lease. Until `end`, writes wait for that follower's acknowledgement, and this leader
+    /// promises no other ballot.
     mutating func recordReadLease(at index: Int, until end: Instant) {
         guard let ballot = leads else { return }
         let horizon: Slot = horizon
@@ -48,7 +50,7 @@ extension Group {
         grant.extend(for: ballot, until: end)
     }
 
-    /// Stops waiting for the holders whose read leases must have expired.
+    /// Ends the read leases that must have expired, so that writes no longer wait for their holders.
     mutating func expireReadLeases(_ now: Instant, _ output: inout Output) {
         guard now >= leadership?.firstReadLeaseEnd ?? .distantFuture, let followers = leadership?.followers else { return }
         let acknowledged = acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next))

@@ -3,7 +3,7 @@ import DecreeInvariants
 /// Replaces the table when the slots that this replica lacks are compacted (docs/internals/snapshots.md). Meanwhile this
 /// replica votes as usual, applies nothing, and does not become a candidate.
 extension Group {
-    /// The snapshot that this replica waits for, as it would request it now.
+    /// The current request for the snapshot that this replica waits for. Nil if it needs none, or knows no peer to ask.
     package var snapshotNeeded: SnapshotNeed? {
         guard let awaited = catchUp.snapshot, let peer = awaited.peer ?? snapshotSource else { return nil }
         return SnapshotNeed(peer: peer, atLeast: awaited.atLeast, replayThrough: log.start.previous)
@@ -43,9 +43,9 @@ extension Group {
         output.notices.append(.snapshotNeeded(atLeast: need.atLeast))
     }
 
-    /// Handles the case that no peer has a snapshot. The only replica that was ahead may be down, and all others may wait like this one. An
-    /// election recovers the slots from what a quorum has accepted. So a voter whose table can continue from the log stops waiting, as it
-    /// would after a restart.
+    /// Stops waiting for a snapshot that no peer can provide, if this is a voter whose table can continue from the log. The only replica
+    /// that was ahead may be down, and all others may be waiting too. An election then recovers the missing slots from what a quorum has
+    /// accepted, as after a restart.
     mutating func continueWithoutSnapshot(_ now: Instant) {
         guard isVoter, !isWitness, now >= election.leaderTimeoutAt(settings) else { return }
         if queuedForApplyUpTo >= log.start.previous { catchUp.stopAwaitingSnapshot() }
@@ -54,7 +54,7 @@ extension Group {
     private var liveFollower: NodeID? {
         otherMemberIDs.first { memberID in
             guard memberID.node != election.leader, let peer = peers[memberID.node] else { return false }
-            // Require an answer to the handshake, since the stored record of a peer does not show that it is up.
+            // Count a peer as up only if it has answered this process's handshake. Its stored record may date from an earlier process.
             return peer.incarnation == memberID.incarnation && (peer.hasAnswered || !handshake.isRequired)
         }?.node
     }
@@ -79,7 +79,7 @@ extension Group {
         table.advance(to: end, at: now)
         freshness.recordApplied(upTo: end)
         output.notices.append(.snapshotInstalled(snapshot.slot))
-        // If the ledger could not fill the gap between the snapshot and the entries in memory, only a newer snapshot can.
+        // If slots are missing between the installed snapshot and the entries in memory, wait for a newer snapshot.
         guard end >= log.start.previous else { return catchUp.awaitSnapshot(atLeast: log.start.previous, at: now) }
         catchUp.stopAwaitingSnapshot()
         log.drop(before: end.next)

@@ -15,21 +15,18 @@ extension Group {
     package var isHandingOver: Bool { leadership?.handover != nil }
     /// The last slot that holds an entry.
     package var lastSlot: Slot { max(log.last, chosenUpTo) }
-    /// The ballot under which this replica leads. Nil if it does not.
     package var leads: Ballot? { leadership?.ballot }
-    /// The leader as far as this replica knows.
     package var leader: NodeID? { leads != nil ? identity.node : election.leader }
-    /// Whether this leader has proposed something that is not known to be chosen.
     package var hasUnchosenProposals: Bool { leadership.map { chosenUpTo < $0.last } ?? false }
     /// Whether a chosen configuration does not govern all open slots yet.
     package var isConfigurationPending: Bool { chosen.activeConfigurations.count > 1 }
-    /// The nodes that a bootstrap waits for.
+    /// The nodes that have yet to answer before the group can be bootstrapped.
     package var awaitedMembers: [NodeID] { stage.isBeforeBootstrap ? bootstrap.missingNodes : [] }
-    /// Why the bootstrap can't finish by itself. Nil if it still may.
+    /// Why the bootstrap can't finish without an operator. Nil if it still may.
     package var bootstrapBlocker: BootstrapBlocker? { bootstrap.blocker }
-    /// The follower for which this leader slows writes down.
+    /// The lagging follower for whose sake this leader throttles writes. Nil if it does not throttle.
     package var followerCausingThrottle: NodeID? { leadership?.followerCausingThrottle }
-    /// The factor by which this replica has lengthened its timeouts, not counting its node's back-off.
+    /// The factor by which this replica has lengthened its timeouts after its own failures. The whole node's back-off is not included.
     package func ownBackoffFactor(at now: Instant) -> Int64 { backoff.timeoutFactor(at: now) }
 
     /// How much longer this leader postpones a handover to the preferred leader. Nil unless it has backed off.
@@ -47,12 +44,12 @@ extension Group {
     var isVoter: Bool { isBootstrapped && chosen.isVoter(identity.memberID) }
     var otherMemberIDs: [MemberID] { chosen.activeMembers.compactMap { $0.node == identity.node ? nil : $0.memberID } }
 
-    /// Whether this replica and these others are a quorum for all open slots.
+    /// Whether this replica and `others` together are a quorum for every slot that is not chosen yet.
     func isQuorum(with others: [MemberID]) -> Bool { chosen.isQuorum(others + [identity.memberID]) }
 
     package var status: GroupStatus {
         let isMember = isBootstrapped && chosen.isMember(identity.memberID)
-        // A former member reports no leader. It would redirect clients to a former leader, which might redirect them back.
+        // A removed member names no leader. The leader that it knew may be outdated, and might redirect clients back to it.
         return GroupStatus(
             leads: leads, leader: isMember ? leader : nil, isCandidate: candidacy != nil, isQuiescent: quiescence != nil, stage: stage,
             isMember: isMember, hasReplayedLog: table.hasReplayedLog, isReadable: isReadable, refusesWrites: refusesWrites,
@@ -112,14 +109,15 @@ extension Group {
 
     // MARK: Reads
 
-    /// The send time of the newest heartbeat that a quorum has answered, so this replica still led then. Nil if it does not lead, or no
-    /// quorum has answered yet.
+    /// The last time at which this replica certainly led: when it sent the newest heartbeat that a quorum has answered. Nil if it does not
+    /// lead, or no quorum has answered yet.
     package var quorumConfirmedAt: Instant? { latestTimeReachedByQuorum { $0.echoedSendTime } }
 
     /// When the leader's lease ends. Nil if this replica has none.
     var leaseEnd: Instant? { settings.usesLeases ? latestTimeReachedByQuorum { $0.grantEnd } : nil }
 
-    /// The latest time that `moment` returns or exceeds for enough followers to form a quorum with this leader.
+    /// Takes a time from each follower with `moment`, and returns the latest time that enough of them have reached to form a quorum with
+    /// this leader.
     @inline(__always) private func latestTimeReachedByQuorum(_ moment: @escaping (Follower) -> Instant?) -> Instant? {
         guard let leadership else { return nil }
         var confirmed = Instant.distantFuture
@@ -134,14 +132,14 @@ extension Group {
         return confirmed
     }
 
-    /// What the driver needs to answer reads until the next step.
+    /// The lease and the table's staleness, from which the caller decides whether it may answer reads. Valid until the next `step`.
     package var readStatus: ReadStatus {
         ReadStatus(
             leaseEnd: leaseEnd ?? readLeaseEnd,
             isCurrentLeader: isReadable && appliedUpTo == horizon, asOf: freshness.asOf)
     }
 
-    /// Whether this leader may answer reads: it has applied all entries of earlier leaders, and the first one of its own.
+    /// Whether this leader may answer reads: it has applied all entries of earlier leaders, and its own first entry.
     package var isReadable: Bool { leadership?.isReady ?? false }
 
     package func leaseHolds(at now: Instant) -> Bool { leads != nil && readStatus.leaseHolds(at: now) }

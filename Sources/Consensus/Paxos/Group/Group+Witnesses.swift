@@ -5,15 +5,16 @@ extension Group {
 
     // MARK: Log retention
 
-    /// The last slot that this replica has durably, and so will never fetch again. Nil in a group without witnesses.
+    /// The last slot that this replica has durably stored and applied, so that it will never fetch it again. Nil in a group without
+    /// witnesses.
     var storedUpTo: Slot? { hasWitnesses ? min(durability.syncedChosenIndex, appliedUpTo) : nil }
 
-    /// The last slot that all full replicas have durably. Every member keeps the later ones in its log, since a witness can't send a
-    /// snapshot instead. Nil in a group without witnesses.
+    /// The last slot that every full (non-witness) replica has durably stored. All members keep the later slots in their logs, since a
+    /// witness can't send a snapshot instead. Nil in a group without witnesses.
     package var storedByAllUpTo: Slot? { hasWitnesses ? knownStoredIndexes.min() : nil }
 
-    /// The known values of `storedUpTo`. A leader knows one for each full replica, and a follower only the lowest. A replica that has not
-    /// replied counts as `Slot.none`.
+    /// The full replicas' values of `storedUpTo`. A leader knows each one, and a follower only the lowest, from heartbeats. A replica that
+    /// has not replied counts as `Slot.none`.
     private var knownStoredIndexes: [Slot] {
         guard let leadership else { return [announcedStoredUpTo] }
         let others = leadership.followers.filter { !$0.memberID.incarnation.isWitness && chosen.isMember($0.memberID) }
@@ -29,7 +30,8 @@ extension Group {
     /// replica may still fetch from it. Nil if this replica is too far behind to tell.
     /// - Parameter isLogFull: this log is constantly dropping its oldest rows, so the witness could not fetch them in time.
     package func logStart(for node: NodeID, atLeast: Slot, isLogFull: Bool) -> LogStart? {
-        // Start no earlier than the witness's current role. Before that, a voter that lost its state could rejoin as a learner.
+        // The witness's log must not start before the configuration that gave it its current role. From an earlier one, a voter that lost
+        // its state could wrongly rejoin as a learner.
         guard isBootstrapped, let member = chosen.newest?.member(node), member.isWitness,
             let admission = chosen.configurations.first(where: { $0.configuration.members.contains(member) })
         else { return nil }

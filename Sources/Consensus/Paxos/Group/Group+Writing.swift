@@ -2,8 +2,9 @@ import DecreeInvariants
 
 /// Moves entries from the log to the ledger and the table.
 extension Group {
-    /// Adds a change to this step's ledger write. The write also carries the chosen index, with the configurations and settings up to it.
-    /// - Parameter isAcceptance: the entries are not stored as chosen, so the chosen index may wait for a later write.
+    /// Adds a change to the ledger write of the current `step`. The write normally also stores the chosen index, with the configurations
+    /// and settings up to it.
+    /// - Parameter isAcceptance: the entries are only accepted, not known to be chosen, so the chosen index may wait for a later write.
     mutating func write(
         promise: Ballot? = nil, entries: [SlottedEntry] = [], membership: Membership? = nil, configurations: [ChosenConfiguration] = [],
         settings: [ChosenSettings] = [], peers: [PeerMemory] = [], isAcceptance: Bool = false, _ now: Instant, _ output: inout Output
@@ -20,12 +21,12 @@ extension Group {
         if output.write == nil { output.write = write } else { output.write?.merge(write) }
     }
 
-    /// Whether an acceptance may be written without the chosen index. Writing the index every time would cost a row and a page. If the
-    /// stored index lags, more slots have to be chosen again after a restart, but nothing that was acknowledged is lost. An acknowledgement
-    /// depends on the index only for chosen slots that were not accepted at its ballot, and the index never lags behind those.
+    /// Whether accepted entries may be written without the current chosen index, which would cost an extra row and page each time. If the
+    /// stored index lags, a restart has more slots to choose again, but loses nothing that was acknowledged: an acknowledgement relies on
+    /// the stored index only for slots that were not accepted at its own ballot, and the index never lags behind those.
     private func chosenIndexMayLag(_ now: Instant) -> Bool {
         let written = durability.writtenChosenIndex
-        // The lag stays far below α. Otherwise the slots that a restart finds might not fit into one ballot's window.
+        // Keep the stored chosen index far less than α slots behind. After a restart, one ballot can recover at most α slots.
         let lagMax = min(settings.chosenIndexLagSlotsMax, settings.alpha / 8)
         guard written.distance(to: chosenUpTo) < lagMax, let since = durability.chosenIndexUnsavedSince else { return false }
         return now < since + settings.chosenIndexLagTimeMax && log[written.next]?.ballot == acceptor.ballot
@@ -36,8 +37,8 @@ extension Group {
         durability.chosenIndexUnsavedSince.map { $0 + settings.chosenIndexWriteDelay * durability.chosenIndexDelayFactor } ?? .distantFuture
     }
 
-    /// Lengthens the delay before the chosen index gets a write of its own, if `count` ledgers would each need such a sync. The delay stays
-    /// short during a change of members, which is complete only once the index is stored.
+    /// Lengthens the delay before the chosen index is written on its own, since `count` ledgers of this node would each need a sync for
+    /// that. The delay stays short during a change of members, which is complete only once the index is stored.
     package mutating func scaleChosenIndexWriteDelay(waitingLedgers count: Int) {
         durability.chosenIndexDelayFactor =
             isConfigurationInForce(after: durability.writtenChosenIndex) ? Int64(min(max(count - 1, 1), 20)) : 1
@@ -71,7 +72,7 @@ extension Group {
     /// these numbers behave alike, so a state explorer can treat them as one.
     package mutating func renumberWrites() -> UInt64 { durability.renumber() }
 
-    /// Advances the chosen index over entries that are in the log.
+    /// Marks the slots up to `slot` as chosen. Their entries must be in the log.
     mutating func choose(upTo slot: Slot, _ now: Instant) {
         guard slot > chosenUpTo else { return }
         while chosenUpTo < slot {
@@ -83,7 +84,7 @@ extension Group {
         durability.chosenIndexAdvanced(at: now)
     }
 
-    /// The last slot that may be applied. It is chosen, and durable here, so a table never holds what its own ledger may lack.
+    /// The last slot that may be applied. It is chosen and synced here, so the table never holds an entry that the ledger could lose.
     var appliableUpTo: Slot { max(min(chosenUpTo, durability.syncedUpTo), appliedUpTo) }
 
     /// Whether more entries could be applied, but the table's queue is full.

@@ -8,7 +8,6 @@ import DecreeInvariants
 package struct Group: Hashable, Sendable {
     package let identity: ReplicaIdentity
     package internal(set) var settings: Settings
-    /// The node that should lead.
     package var preferredLeader: NodeID?
     /// Identifies this group in the node's `NodeLeases`. If nil, the group never becomes quiescent.
     let heartbeatID: HeartbeatGroupID?
@@ -21,7 +20,7 @@ package struct Group: Hashable, Sendable {
     var disk = DiskHealth()
     var table: ApplyProgress
     var catchUp = CatchUp()
-    /// The last `Heartbeat.storedByAllUpTo`.
+    /// The slot that all full replicas have durably stored, according to the leader's last heartbeat (`Heartbeat.storedByAllUpTo`).
     var announcedStoredUpTo = Slot.none
 
     // Membership.
@@ -84,7 +83,8 @@ package struct Group: Hashable, Sendable {
         election = ElectionTimer(
             earlierProcessesEndedBy: earlierProcessesEndedBy, isPreferred: isPreferred, random: random, settings, at: now)
         grant = LeaseGrant(boot: identity.boot, earlierProcessesEndedBy: earlierProcessesEndedBy, settings: settings)
-        // Let the handshake wait as long as an earlier process's lease may last, since nothing can be promised before that anyway.
+        // The handshake waits for silent peers until any lease granted before the restart has expired. Nothing can be promised earlier
+        // anyway.
         handshake = Handshake(state: state, timesOutAt: grant.endsAt)
         for open in chosen.activeConfigurations { peers.include(open.configuration) }
         if appliedUpTo < chosenUpTo { catchUp.awaitSnapshot(atLeast: max(state.compactedUpTo, appliedUpTo.next), at: now) }
@@ -128,7 +128,7 @@ package struct Group: Hashable, Sendable {
         if let target = leadership?.handover?.target { completeHandover(to: target, now, &output) }
         // End quiescence if this replica is no longer a member. Any message can reveal that its directory was rolled back.
         if !isBootstrapped { endQuiescence() }
-        // Stay awake while a write is pending, since a quiescent leader would not notice that its ledger stalls.
+        // Do not become quiescent while a ledger write is pending, since a quiescent leader would not notice if that write stalls.
         if leads != nil, case .some = output.write { endQuiescence() }
         giveToTable(now, &output)
         requestSnapshot(now, &output)
@@ -160,7 +160,8 @@ package struct Group: Hashable, Sendable {
         case .chosenEntries(let message): handle(message, from: sender, now, &output)
         case .handover(let message): handle(message, from: sender, now, &output)
         }
-        // Record the sender's ballot with the promise, in order to detect later that the sender's directory was rolled back.
+        // Store which ballot of the sender this replica has promised. If the sender later does not know that ballot, its directory was
+        // rolled back to an older copy.
         if promised > promisedBefore, promised.node == sender, let memory = peers.record(promised: promised, of: memberID) {
             write(peers: [memory], now, &output)
         }

@@ -4,10 +4,10 @@
 /// The driver calls `remove` before each step of a quiescent group, and `add` after each step that leaves it quiescent. So a group
 /// knows every lease that was granted on its behalf before it decides anything.
 package struct NodeLeases: Hashable, Sendable {
-    /// What the driver has to do.
+    /// What the caller has to do: messages to send, and groups to wake.
     package struct Output: Sendable {
         package var messages: [(message: NodeMessage, to: NodeID)] = []
-        /// The numbers of the groups that need `Input.wakeWanted`, ascending. Safety does not depend on when they get it.
+        /// The numbers of the groups that have to leave quiescence, by `Input.wakeWanted`. Ascending. A delay in waking them is safe.
         package var wake: [UInt16] = []
     }
 
@@ -30,7 +30,7 @@ package struct NodeLeases: Hashable, Sendable {
         var echoedSendTime: Instant
         var grantEnd: Instant
         var repliedAt: Instant
-        /// See `FollowerReadLease.endsAt`.
+        /// When the follower's read lease ends. Nil if it has none.
         var readLeaseEnd: Instant?
     }
 
@@ -44,7 +44,8 @@ package struct NodeLeases: Hashable, Sendable {
         let heartbeatID: HeartbeatGroupID
         var lastContactAt: Instant
         var readLease: HeldReadLease?
-        /// Whether this preferred leader has reported CPU starvation. Its group must wake when that ends, to report the recovery.
+        /// Whether this replica is the preferred leader, and has told its leader that it is starved of CPU. Once that is over, the group
+        /// has to wake, so that the leader learns of it.
         let wakesWhenStarvationEnds: Bool
         var grantedUntil = Instant.zero
         var echoedProbe: Instant?
@@ -56,7 +57,8 @@ package struct NodeLeases: Hashable, Sendable {
     private var ledGroups: [UInt16: LedGroup] = [:]
     private var followedGroups: [UInt16: FollowedGroup] = [:]
     private var probes: [NodeID: Probe] = [:]
-    /// Peers' clock readings that can be echoed only once lapsed leases are renewed. Newer ones don't replace them, or none might ever be.
+    /// For each peer, a clock reading that can be echoed only after expired leases are renewed. A newer reading does not replace it:
+    /// otherwise the stored one might always be too recent to echo.
     private var waitingProbes: [NodeID: Probe] = [:]
     /// No lease is trusted before this moment, since it may predate a pause of the machine.
     private var trustsLeasesFrom = Instant.zero
@@ -143,7 +145,7 @@ package struct NodeLeases: Hashable, Sendable {
                 output.wake.append(number)
             }
         }
-        // Wake a follower now if its election is due before the next tick.
+        // Wake a followed group now if its election timeout would expire before the next tick.
         let nextTick = now + settings.heartbeatInterval
         let contactNeededSince = nextTick - settings.electionTimeout
         for (number, entry) in followedGroups {
@@ -161,7 +163,8 @@ package struct NodeLeases: Hashable, Sendable {
         return output
     }
 
-    /// Returns the peer's clock reading (probe) for the next heartbeat to echo. It must have arrived while all those groups still led.
+    /// Returns the peer's clock reading (probe) for the next heartbeat to echo. The reading must have arrived before `leaseEnd`, while this
+    /// node certainly still led all groups in that heartbeat.
     private mutating func takeProbeToEcho(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
         guard let newest = probes[node] else { return nil }
         let waiting = waitingProbes.removeValue(forKey: node) ?? newest
@@ -187,7 +190,7 @@ package struct NodeLeases: Hashable, Sendable {
         return grants
     }
 
-    /// Handles a pause of the machine, during which the clock that measures leases stood still.
+    /// Distrusts all current leases after the machine was paused, since the clock that measures them stood still.
     package mutating func machinePauseDetected(at now: Instant) { trustsLeasesFrom = now + settings.lease }
 
     private func time(_ now: Instant) -> ProcessTime { ProcessTime(process: process, instant: now) }
@@ -222,7 +225,8 @@ package struct NodeLeases: Hashable, Sendable {
         return NodeHeartbeatReply(sentAt: message.sentAt, groups: granted, probe: time(now))
     }
 
-    /// Renews the leases that a reply grants. Returns the groups to wake, because their follower on that node is no longer quiescent.
+    /// Renews the leases that a peer's reply grants. Returns the groups that have to wake, because their replica on that peer is no longer
+    /// quiescent.
     private mutating func renewLeases(_ message: NodeHeartbeatReply, from node: NodeID, _ now: Instant) -> [UInt16] {
         let sentAt = message.sentAt.instant
         guard message.sentAt.process == process, sentAt <= now else { return [] }

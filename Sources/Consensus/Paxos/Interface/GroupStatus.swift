@@ -1,16 +1,15 @@
-/// A summary of a group's state after a step. The driver reads it for every command, without accessing the group itself.
+/// A summary of a group's state after a step. `Replica` reads it for every command, which is cheaper than accessing the group itself.
 package struct GroupStatus: Hashable, Sendable {
     /// The ballot under which this replica leads. Nil if it does not.
     package internal(set) var leads: Ballot?
-    /// The leader as far as this replica knows.
     package internal(set) var leader: NodeID?
     package internal(set) var isCandidate = false
     /// Whether the group is idle, so that the node's shared heartbeats replace its own.
     package internal(set) var isQuiescent = false
     package internal(set) var stage = Stage.bootstrapping
-    /// Whether this replica is in a configuration that governs open slots.
+    /// Whether this replica is in the current configuration, or in the previous one while that still decides some slots.
     package internal(set) var isMember = false
-    /// Whether the table has replayed the entries that its file lacked at startup.
+    /// Whether the table has finished replaying the log after the start.
     package internal(set) var hasReplayedLog = false
     package internal(set) var isReadable = false
     package internal(set) var refusesWrites = false
@@ -19,23 +18,21 @@ package struct GroupStatus: Hashable, Sendable {
     /// The feature level that all first members support. The first leader puts it into the log.
     package internal(set) var firstLevel: FeatureLevel = .v1
     package internal(set) var chosenUpTo = Slot.none
-    /// See `Group.horizon`.
+    /// The highest slot that any replica may regard as chosen (see `Group.horizon`).
     package internal(set) var horizon: Slot = .none
-    /// The ballot under which this replica accepts linearizable reads: as a readable leader, or with a read lease, which may have expired.
+    /// The ballot under which this replica accepts linearizable reads, as the leader or as the holder of a read lease. The lease may have
+    /// expired. Nil if it accepts none.
     package internal(set) var readBallot: Ballot?
     /// Whether clients may be waiting for this replica's table to apply entries.
     package internal(set) var mayClientsAwaitApply: Bool = false
-    /// Whether this leader has proposed something that is not known to be chosen.
     package internal(set) var hasUnchosenProposals = false
-    /// Whether this leader's own ledger write may be the last thing needed to choose a slot, or to send a mark.
+    /// Whether this leader waits for its own ledger write: its vote may be all that a slot lacks to be chosen, or a `Mark` is due after it.
     package internal(set) var awaitsOwnWrite: Bool = false
     /// Whether the table's queue is full, and more entries wait for it.
     package internal(set) var hasApplyBacklog = false
-    /// Whether the current chosen index still has to be written to the ledger.
     package internal(set) var hasUnsavedChosenIndex = false
     package internal(set) var proposalCapacity = 0
     package internal(set) var proposalByteCapacity = 0
-    /// When the next tick is due.
     package internal(set) var deadline = Instant.distantFuture
 
     package var isBootstrapped: Bool { stage == .bootstrapped }
@@ -57,7 +54,8 @@ package struct ReadStatus: Hashable, Sendable {
     /// The table includes all writes that were acknowledged before this time. Nil if no such time is known.
     let asOf: Instant?
 
-    /// Whether the lease still holds, so that no other leader can have been elected by `now`. This covers only data read *before* `now`.
+    /// Whether the lease still holds, so that no other leader can have been elected by `now`. Call it *after* reading the data, since it
+    /// says nothing about later reads.
     package func leaseHolds(at now: Instant) -> Bool { leaseEnd.map { now < $0 } ?? false }
 
     /// An upper bound on how far the table is out of date. Nil if no bound is known.

@@ -9,13 +9,14 @@ package enum Input: Hashable, Sendable {
     case ticked(random: UInt64, mayCampaign: Bool = true, hasManyActiveLeaders: Bool = false)
     case persisted(SyncReceipt)
     case applied(upTo: Slot)
-    /// Rows that `Output.reads` asked for.
+    /// The ledger has read the rows that `Output.reads` asked for.
     case ledgerRead(LogRequest, LogRows)
     /// A snapshot has replaced the table, and the ledger's rows after it are applied. The ledger has recorded this durably.
     case snapshotInstalled(InstalledSnapshot)
-    /// No peer has provided a snapshot, and none is being installed. If the group stops awaiting one, the driver must not install one.
+    /// No peer could provide a snapshot, and none is being installed. If the group then stops waiting for one, the caller must not install
+    /// one later.
     case snapshotNotFound
-    /// Asks the leader to replace this node's member by the newest incarnation that has introduced itself from that node.
+    /// Asks the leader to replace the member on the given node with the new, empty replica that last introduced itself from there.
     case replacementWanted(NodeID)
     /// Asks the leader to change the group's members to these nodes, one change at a time. Ascending.
     case membersWanted([NodeID])
@@ -30,11 +31,11 @@ package enum Input: Hashable, Sendable {
     case readsChanged(ReadMode)
     /// The machine was paused, and the clock that measures leases stood still meanwhile.
     case machinePauseDetected
-    /// Reads are waiting for proof that this replica still leads, so it should ask a quorum now.
+    /// Reads are waiting until a quorum confirms that this replica still leads, so it should send heartbeats now.
     case confirmationWanted
     /// A command of this length is about to be proposed. The leader asks its followers for a longer lease.
     case longCommandAnnounced(byteCount: Int)
-    /// Hand leadership over to the most current peer, if this replica leads.
+    /// Asks this replica, if it leads, to hand leadership over to the most suitable follower.
     case handoverWanted
     /// Ends quiescence, because the node's shared heartbeats no longer renew this group's lease.
     case wakeWanted
@@ -45,7 +46,7 @@ package struct LogRequest: Hashable, Sendable {
     package let peer: NodeID
     package let from: Slot
     package let through: Slot
-    /// How many messages of rows to send, one after the other.
+    /// How many messages of entries to send to the peer in a row, without further requests.
     let messageCount: Int
 
     package init(peer: NodeID, from: Slot, through: Slot, messageCount: Int = 1) {

@@ -1,16 +1,15 @@
-/// A snapshot that has replaced the table.
 package struct InstalledSnapshot: Hashable, Sendable {
     package let slot: Slot
     /// The table's applied index: the snapshot's slot, or a later one if rows of this replica's own ledger were applied on top.
     package let appliedUpTo: Slot
-    /// The stamp at `appliedUpTo`.
+    /// The timestamp of the entry at `appliedUpTo`.
     package let stamp: Stamp
-    /// The configurations chosen at or below `slot`. They include at least all that may govern a slot above it.
+    /// The configurations chosen at or below `slot`. Old ones may be left out, but none that still decides a later slot.
     package let configurations: [ChosenConfiguration]
     /// The settings chosen at or below `slot`.
     package let settings: [ChosenSettings]
-    /// The membership that the ledger holds after the installation. A replica that the newest configuration lists as a learner is now
-    /// bootstrapped. One that it lists as a voter is not: it was bootstrapped before, and has lost that state.
+    /// This replica's bootstrap stage after the installation. If the newest configuration lists it as a learner, it is now a member. If it
+    /// is listed as a voter, it stays a non-member: it must have lost its earlier votes.
     package let membership: Membership
 
     package init(

@@ -2,7 +2,7 @@ import DecreeInvariants
 
 /// A change to a replica's durable state. The ledger commits it in one transaction with one sync.
 package struct LedgerWrite: Hashable, Sendable {
-    /// The sequence number of the last change in this write. The core numbers its changes consecutively.
+    /// The sequence number of the last change that was merged into this write. `Group` numbers its changes consecutively.
     package private(set) var number: UInt64
     package private(set) var promise: Ballot?
     /// The log entries to write, in order. A later entry for a slot replaces an earlier one.
@@ -10,9 +10,7 @@ package struct LedgerWrite: Hashable, Sendable {
     /// The chosen index to store. It is written along with other changes, or gets a sync of its own after a delay.
     package private(set) var chosenUpTo: Slot?
     package private(set) var membership: Membership?
-    /// Configurations newly known to be chosen.
     package private(set) var configurations: [ChosenConfiguration]
-    /// Settings newly known to be chosen.
     package private(set) var settings: [ChosenSettings]
     /// Records of peers to store. A later record for a node replaces an earlier one.
     package private(set) var peers: [PeerMemory]
@@ -31,7 +29,7 @@ package struct LedgerWrite: Hashable, Sendable {
         self.peers = peers
     }
 
-    /// Merges the change that follows this one.
+    /// Merges a later write into this one, so that both are committed together.
     package mutating func merge(_ later: LedgerWrite) {
         invariant(later.number > number, "ledger writes are merged in their order")
         number = later.number
@@ -65,7 +63,7 @@ package struct SyncReceipt: Hashable, Sendable {
     package let upTo: UInt64
     /// The chosen index that the write stored, if any.
     package let chosenUpTo: Slot?
-    /// How long the commit took, per 256 KiB if the write was large. Nil if the write may have needed no sync.
+    /// How long the commit took. For a large write, this is the time per 256 KiB. Nil if the write may have needed no sync.
     let syncTime: TimeSpan?
 
     package init(committed write: LedgerWrite, within time: TimeSpan = .zero) {
@@ -92,10 +90,10 @@ package struct LedgerState: Hashable, Sendable {
     package var entries: [SlottedEntry]
     /// The last slot that compaction has deleted from the log. 0 if none.
     package var compactedUpTo: Slot
-    /// The stamp of the row at `chosenUpTo`; zero if there is none.
+    /// The timestamp of the entry at `chosenUpTo`; zero if there is none.
     package var stampAtChosen: Stamp
     package var origin: Origin
-    /// The starts of this incarnation that peers may remember, including the present one.
+    /// The process starts (boots) of this replica that peers may still remember, including the current one.
     package var starts: [Boot]
     package var peers: [PeerMemory]
 

@@ -3,9 +3,9 @@ package enum Message: Hashable, Sendable {
     /// Says who the sender is, and what it knows of the group's bootstrap. It also answers a message that was addressed to an earlier
     /// incarnation of the sender.
     case introduction(Introduction)
-    /// Asks whether the receiver would promise this ballot, before an election writes anything (Ongaro's thesis, §9.6). If the
-    /// receiver has promised it already, the message says that the candidate still waits for the rest of a promise, and checks that the
-    /// receiver is up.
+    /// Asks whether the receiver would promise this ballot, before an election writes anything (Ongaro's thesis, §9.6). During phase 1, a
+    /// candidate also sends it as a keep-alive to those who have promised: it says that the candidate still waits for the rest of a large
+    /// promise, and checks that the receiver is up.
     case preVote(PreVote)
     case preVoteReply(PreVoteReply)
     /// Phase 1a for every slot from `from` on.
@@ -14,7 +14,7 @@ package enum Message: Hashable, Sendable {
     case promise(Promise)
     /// Refuses a ballot, because a higher one is promised or a lease is in force.
     case rejection(Rejection)
-    /// Phase 2a for a run of slots.
+    /// Phase 2a for one or more consecutive slots.
     case accept(Accept)
     /// Phase 2b, cumulative. The holder of a read lease also sends it to the other followers.
     case accepted(Accepted)
@@ -36,7 +36,7 @@ package enum Message: Hashable, Sendable {
 /// or process.
 package struct Envelope: Hashable, Sendable {
     package let from: ReplicaIdentity
-    /// The receiver's `incarnation` and `boot` as the sender last knew them. Unknown until then.
+    /// The receiver, with the incarnation and boot that the sender last knew of it. Both are `unknown` before the first contact.
     package let to: ReplicaIdentity
     /// The number of the newest configuration that the sender knows to be chosen. 0 before the bootstrap.
     package let configuration: UInt64
@@ -70,11 +70,11 @@ package struct ReplicaIdentity: Hashable, Sendable {
 
 /// How far a replica has come in the group's bootstrap.
 package enum Stage: UInt8, Hashable, Sendable {
-    /// Is learning the first members' incarnations. Does not vote.
+    /// The replica is still learning the incarnations of the group's first members. It does not vote.
     case bootstrapping = 0
-    /// Has stored the incarnations of all first members, and waits until all confirm the same list. Does not vote.
+    /// The replica has stored the incarnations of all first members, and waits until all of them confirm the same list. It does not vote.
     case ready = 1
-    /// A member of a group that exists.
+    /// The group has been formed, and the replica is a member.
     case bootstrapped = 2
     /// The group exists, but this replica is not a member: the group knows another incarnation, or this one has lost its promises. Does not
     /// vote.
@@ -100,17 +100,17 @@ package struct Origin: Hashable, Sendable {
 
 package struct Introduction: Hashable, Sendable {
     package let stage: Stage
-    /// The members whose incarnations are known (bootstrapping), stored (ready) or in force (bootstrapped). Empty if the sender is not a
-    /// member. Ascending by node.
+    /// The group's members as far as the sender knows them, ascending by node. Depending on `stage`, these are the first members heard from
+    /// so far, the stored first members, or the current ones. Empty if the sender is not a member.
     package let members: [Configuration.Member]
-    /// Only members with the same origin bootstrap together.
+    /// The data that the sender started with: none, or a backup. Only replicas with the same origin can form a group.
     package let origin: Origin
-    /// The highest feature level that the sender supports. A group does not add a replica that can't apply its log. A sender in the `ready`
-    /// stage reports the level of all first members.
+    /// The highest feature level that the sender supports, so that a group adds no replica that can't apply its log. In the `ready` stage,
+    /// the sender instead reports the level that all first members support.
     package let supportedLevel: FeatureLevel
     /// The receiver's votes as the sender remembers them. Nil until the link has negotiated a wire version above 3, which lacks this field.
     package let rememberedVotes: RememberedVotes?
-    /// Whether the receiver should reply. False only in a reply, which proves that its sender has heard from the receiver.
+    /// Whether the receiver should reply. It is false only in a reply, so false also proves that the sender has heard from the receiver.
     package let wantsAnswer: Bool
 
     package init(
@@ -188,7 +188,6 @@ package struct Promise: Hashable, Sendable {
 }
 
 package struct Rejection: Hashable, Sendable {
-    /// The refused ballot.
     package let ballot: Ballot
     package let promised: Ballot
 
@@ -200,13 +199,12 @@ package struct Rejection: Hashable, Sendable {
 
 package struct Accept: Hashable, Sendable {
     package let ballot: Ballot
-    /// The first slot that the leader proposed under `ballot`. Cumulative acknowledgement starts there.
+    /// The first slot that the leader proposed under `ballot`. A follower's cumulative acknowledgement covers the slots from there on.
     package let ballotFirstSlot: Slot
-    /// The leader's chosen index. The receiver may apply it only to entries that it has accepted at `ballot`.
+    /// The leader's chosen index. The receiver may treat an entry up to there as chosen only if it accepted that entry at `ballot`.
     package let chosenUpTo: Slot
     /// The slot of the first entry. The others follow without a gap.
     package let first: Slot
-    /// The proposed entries, all with the ballot `ballot`.
     package let entries: [Entry]
 
     package init(ballot: Ballot, ballotFirstSlot: Slot, chosenUpTo: Slot, first: Slot, entries: [Entry]) {
@@ -245,7 +243,8 @@ package struct Accepted: Hashable, Sendable {
 
 package struct Mark: Hashable, Sendable {
     package let ballot: Ballot
-    /// The last slot that the leader has durably accepted. The leader's own reads wait for the slots up to here.
+    /// The last slot that the leader has durably accepted. The receiver may learn the slots up to here before the leader does, so the
+    /// leader's own reads have to wait for them.
     package let upTo: Slot
     /// The followers with read leases, ascending. The receiver waits for their acknowledgements as well as for a quorum.
     package let leaseHolders: [NodeID]
@@ -259,7 +258,7 @@ package struct Mark: Hashable, Sendable {
 
 package struct ReadGrant: Hashable, Sendable {
     package let ballot: Ballot
-    /// The `HeartbeatReply.probe` that this grant answers. The lease counts from that time.
+    /// The follower's clock reading (`HeartbeatReply.probe`) from the reply that this grant answers. The read lease counts from that time.
     package let probe: Instant
     package let lease: TimeSpan
     /// The lease is void unless the receiver has all slots up to here.
@@ -284,12 +283,12 @@ package struct Heartbeat: Hashable, Sendable {
     package let lease: TimeSpan
     /// What the receiver last acknowledged. A receiver that holds less has lost state, and stops voting.
     package let lastAcknowledged: Acknowledgement
-    /// The receiver's newest clock reading (`HeartbeatReply.probe`) that arrived while the sender certainly still led. `horizon` covers all
-    /// writes acknowledged before that reading.
+    /// Echoes the receiver's newest clock reading (`HeartbeatReply.probe`) that arrived while the sender certainly still led. Once the
+    /// receiver has applied up to `horizon`, its table has all writes that were acknowledged before that time.
     package let echoedProbe: Instant?
     /// Offers to stop the idle group's own heartbeats. The value is the group's ID in the node's shared heartbeats, which replace them.
     package let quiescenceOffer: HeartbeatGroupID?
-    /// The last slot that all full replicas have durably. Nil in a group without witnesses.
+    /// The last slot that every full (non-witness) replica has durably stored. Nil in a group without witnesses.
     package let storedByAllUpTo: Slot?
     /// The highest slot that any replica may regard as chosen. At least `chosenUpTo`.
     package let horizon: Slot
@@ -313,7 +312,7 @@ package struct Heartbeat: Hashable, Sendable {
 
 package struct HeartbeatReply: Hashable, Sendable {
     package let ballot: Ballot
-    /// The heartbeat's `sentAt`.
+    /// Echoes the `sentAt` of the heartbeat that this message answers.
     package let sentAt: Instant
     package let acknowledgement: Acknowledgement
     package let chosenUpTo: Slot
@@ -322,13 +321,12 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let probe: Instant
     /// Whether the sender's disk has free space beyond its reserve.
     package let hasFreeSpace: Bool
-    /// The highest feature level that the sender supports.
     package let supportedLevel: FeatureLevel
     /// How many voters the sender has streams with in both directions, itself included. 0 if not reported.
     package let connectedVoterCount: UInt8
     /// Whether the sender has accepted the heartbeat's offer of quiescence.
     package let isQuiescent: Bool
-    /// The last slot that the sender has durably, and so will never fetch again. Nil in a group without witnesses.
+    /// The last slot that the sender has durably stored, and so will never fetch again. Nil in a group without witnesses.
     package let storedUpTo: Slot?
     /// How long the sender's ledger takes for a sync. Nil before version 5 of the wire protocol.
     package let syncTime: TimeSpan?
@@ -373,7 +371,8 @@ package struct ChosenEntries: Hashable, Sendable {
     /// Consecutive chosen entries. Empty if the sender can't provide the requested slots.
     package let entries: [Entry]
     package let chosenUpTo: Slot
-    /// The last slot that the sender has deleted from its log. It may overstate this, if a snapshot would be cheaper for both sides.
+    /// The last slot that the sender has deleted from its log. The sender may name a later slot than is true, to make the receiver fetch a
+    /// snapshot where that is cheaper than the log.
     package let compactedUpTo: Slot
     /// Whether another message of entries follows without a further request.
     package let hasMoreMessages: Bool
@@ -388,7 +387,7 @@ package struct ChosenEntries: Hashable, Sendable {
 }
 
 package struct Handover: Hashable, Sendable {
-    /// The ballot whose lease is given up.
+    /// The ballot of the leader that gives up its lease.
     package let ballot: Ballot
     /// The followers whose read leases may still be in force, ascending.
     package let leaseHolders: [NodeID]

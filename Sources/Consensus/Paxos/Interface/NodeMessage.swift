@@ -27,7 +27,8 @@ package struct ProcessTime: Hashable, Sendable {
     }
 }
 
-/// A node's shared heartbeat. It stands in for a heartbeat of each group in `groups`, whose leaders held their leases when it was sent.
+/// One heartbeat from a node for all the idle groups in `groups`, which it leads. It replaces each group's own heartbeat. The leaders held
+/// their leases when it was sent.
 package struct NodeHeartbeat: Hashable, Sendable {
     package let sentAt: ProcessTime
     package let lease: TimeSpan
@@ -46,7 +47,8 @@ package struct NodeHeartbeat: Hashable, Sendable {
     }
 }
 
-/// Renews a node's read leases in all `groups`, as one `ReadGrant` each would. The leases count from the heartbeat's `echoedProbe`.
+/// Renews the receiving node's read leases in all `groups`, like a separate `ReadGrant` for each group. The leases count from the
+/// heartbeat's `echoedProbe`.
 package struct NodeReadGrants: Hashable, Sendable {
     package private(set) var lease: TimeSpan
     package private(set) var groups: GroupSet
@@ -64,9 +66,9 @@ package struct NodeReadGrants: Hashable, Sendable {
 }
 
 package struct NodeHeartbeatReply: Hashable, Sendable {
-    /// The heartbeat's `sentAt`.
+    /// Echoes the `sentAt` of the heartbeat that this message answers.
     package let sentAt: ProcessTime
-    /// The heartbeat's groups in which the sender grants the lease.
+    /// The groups, out of those in the heartbeat, for which the sender renews the leader's lease.
     package let groups: GroupSet
     /// A reading of the sender's clock. The receiver echoes it, which tells the sender how fresh its tables are.
     package let probe: ProcessTime

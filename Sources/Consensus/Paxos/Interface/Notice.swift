@@ -13,7 +13,7 @@ package enum Notice: Hashable, Sendable {
     /// The disk has become slow, or has recovered (nil).
     case diskChanged(slowSyncTime: TimeSpan?)
     case replacement(of: NodeID, ReplacementAnswer)
-    /// The answer to `Input.membersWanted`. Nil if the change is in progress, or is done.
+    /// The leader's answer to a request to change the members to these nodes. The refusal is nil if the change is in progress or done.
     case membersWanted([NodeID], ReplacementRefusal?)
     /// The leader proposes these members.
     case changesMembers([Configuration.Member])
@@ -24,9 +24,9 @@ package enum Notice: Hashable, Sendable {
     /// The slots that this replica lacks are compacted, or its own table is lost.
     case snapshotNeeded(atLeast: Slot)
     case snapshotInstalled(Slot)
-    /// The log has exceeded its size limit, and dropped the slots from `requiredSlot` on, which this peer still lacks.
+    /// The log has exceeded its size limit, and has dropped entries that the given peer still needs, from `requiredSlot` on.
     case logTooLarge(for: NodeID, requiredSlot: Slot)
-    /// The leader throttles writes, so that this follower catches up. Nil when the throttling ends.
+    /// The leader throttles writes, so that the given follower can catch up. The node is nil when the throttling ends.
     case slowsWrites(for: NodeID?)
     /// The group has added this replica as a learner.
     case joined
@@ -35,11 +35,11 @@ package enum Notice: Hashable, Sendable {
     case cannotBootstrap(BootstrapBlocker)
 }
 
-/// Why a bootstrap can't finish by itself.
+/// Why a group's bootstrap can't finish without an operator.
 package enum BootstrapBlocker: Hashable, Sendable {
     /// These first members have lost their directories, and the others are not a majority.
     case lostMembers([NodeID])
-    /// The given node has stored a different list of first members, because one of them lost its directory between two introductions.
+    /// The given node has stored a different list of first members. That happens if one of them lost its directory during the bootstrap.
     case otherMembers(at: NodeID)
     /// Most first members are witnesses.
     case tooManyWitnesses
@@ -56,17 +56,17 @@ package enum ReplacementRefusal: Hashable, Sendable {
     /// This replica does not lead, or is not ready to.
     case doesNotLead
     case isLeaderOrNotMember
-    /// No non-member has introduced itself from this node.
+    /// No new replica that could be added has introduced itself from the given node.
     case hasNoNewcomer
     /// The member has replied recently, or this leader has not led for long enough to tell that it is silent.
     case memberMayBeAlive
     /// The newcomer's release is too old to apply the group's log.
     case isTooOld(for: FeatureLevel)
-    /// Only one change is allowed at a time. An earlier one is not chosen, or does not govern yet.
+    /// Another change of members or settings has not taken effect yet. Only one is allowed at a time.
     case changeInFlight
-    /// The window of open slots is full. Retry later.
+    /// The leader has too many proposals in flight. Retry later.
     case slotWindowIsFull
-    /// The witnesses alone would be a quorum.
+    /// After the change, witnesses alone would form a quorum, without any replica that has a table.
     case tooManyWitnesses
 }
 
@@ -77,18 +77,18 @@ package enum StepDownReason: Hashable, Sendable {
     case ledgerStalled(TimeSpan)
     case tableStalled(TimeSpan)
     case noQuorum(TimeSpan)
-    /// A configuration was chosen whose members have not taken part in phase 1.
+    /// A new configuration was chosen, and its members have not taken part in this leader's phase 1.
     case newConfiguration
-    /// Phase 1 reported more slots than may be open at a time. The rest needs another phase 1.
+    /// Phase 1 found more slots to recover than one ballot may have in flight (α). Another phase 1 has to recover the rest.
     case windowFull
 }
 
 package enum NonMemberReason: Hashable, Sendable {
-    /// The peer's group exists, and knows another incarnation of this replica.
+    /// The given peer says that the group exists, and that its member on this node has another incarnation (data directory).
     case otherIncarnationKnown(by: NodeID)
-    /// The peer's group does not include this node.
+    /// The given peer says that the group exists, and has no member on this node.
     case notInConfiguration(by: NodeID)
-    /// The peer's group exists, and this ledger holds nothing of it.
+    /// The given peer says that the group exists, but this replica's ledger has no record of its first members.
     case ledgerLacksGroup(ofGroupOf: NodeID)
     /// A peer remembers something of this incarnation that the ledger does not hold, so the directory was restored from an older copy.
     case olderCopy(RollbackEvidence, rememberedBy: NodeID)

@@ -1,10 +1,10 @@
-/// What the driver has to do after an input.
+/// What the caller of `Group.step` has to do after an input.
 package struct Output: Hashable, Sendable {
     /// A change to be made durable. Later writes may be merged into it before the ledger gets it.
     package var write: LedgerWrite?
     /// Messages that may be sent immediately. None of them depends on an unsynced write.
     package var messages: [Envelope] = []
-    /// Newly chosen entries for the table to apply. They are durable here, and continue those of earlier outputs without a gap.
+    /// Newly chosen entries for the table to apply. They are synced in this replica's ledger, and follow the earlier ones without a gap.
     package var apply: [SlottedEntry] = []
     package var reads: [LogRequest] = []
     /// A request to fetch a snapshot. It appears in one output only, and stays valid until a snapshot has been installed.

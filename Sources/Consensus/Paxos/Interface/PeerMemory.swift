@@ -1,8 +1,8 @@
 /// What a replica durably remembers of a peer. It serves to detect that the peer's directory was restored from an older copy.
 package struct PeerMemory: Hashable, Sendable {
-    /// The peer's last boot that this replica addressed messages to.
+    /// The peer's identity, including the last of its process starts (boots) that this replica has addressed messages to.
     package let replica: ReplicaIdentity
-    /// The highest ballot of that incarnation that this replica has promised.
+    /// The highest ballot that this replica has promised to that incarnation of the peer.
     package let promised: Ballot
 
     package init(replica: ReplicaIdentity, promised: Ballot) {
@@ -11,9 +11,10 @@ package struct PeerMemory: Hashable, Sendable {
     }
 }
 
-/// What the sender of an introduction remembers of the receiver's incarnation. The remembered boot is in `Envelope.to`.
+/// The votes that the sender of an introduction remembers having exchanged with the receiver. From these, the receiver can tell that its
+/// directory was rolled back. The remembered boot is in `Envelope.to`.
 package struct RememberedVotes: Hashable, Sendable {
-    /// The highest of the receiver's ballots that the sender has promised.
+    /// The highest ballot that the sender has promised to the receiver.
     package let promised: Ballot
     /// The newest acknowledgement that the sender has received from the receiver.
     package let acknowledgement: Acknowledgement
@@ -28,10 +29,10 @@ package struct RememberedVotes: Hashable, Sendable {
 
 /// Something that a peer remembers of a replica, and that the replica's ledger does not hold.
 package enum RollbackEvidence: Hashable, Sendable {
-    /// The peer remembers this boot, which is not among the starts in the replica's ledger.
+    /// The peer remembers this process start (boot) of the replica, but the replica's ledger does not list it.
     case start(Boot)
-    /// The replica was a candidate under this ballot.
+    /// The peer has promised this ballot to the replica, but the replica's ledger has only a lower one.
     case ballot(Ballot)
-    /// The replica has acknowledged this slot.
+    /// The peer remembers that the replica acknowledged this slot, but the replica's ledger lacks it.
     case acknowledgement(Slot)
 }

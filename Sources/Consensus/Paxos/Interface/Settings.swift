@@ -1,10 +1,10 @@
 /// Who answers linearizable reads.
 package enum ReadMode: String, Hashable, Sendable, CaseIterable {
-    /// The leader, under its lease.
+    /// The leader answers them while its lease holds, without asking a quorum.
     case lease
-    /// The leader, without a lease. Every read asks a quorum.
+    /// The leader answers them after a quorum has confirmed that it still leads. No lease is used.
     case quorum
-    /// The leader, and each full voter under a read lease.
+    /// The leader answers them, and so does each voter that has a table and holds a read lease.
     case everywhere
 }
 
@@ -14,12 +14,14 @@ package struct Settings: Hashable, Sendable {
     package var heartbeatInterval = TimeSpan.milliseconds(50)
     /// A leader that has sent no entries for this long sends half as many heartbeats.
     package var idleThreshold = TimeSpan.milliseconds(2000)
-    /// A leader that has sent no entries for this long offers quiescence. Waking costs nothing, so this is short.
+    /// A leader that has sent no entries for this long offers to stop the group's heartbeats (quiescence). Resuming them costs nothing, so
+    /// this is short.
     package var quiescenceThreshold = TimeSpan.milliseconds(150)
-    /// The longest time for which a quiescent group sends no heartbeats of its own. They carry the clock by which keys expire.
+    /// The longest time for which a quiescent group sends no heartbeats of its own. It still needs some, since only they carry the clock by
+    /// which keys expire.
     package var quiescenceDurationMax = TimeSpan.milliseconds(60_000)
-    /// The longest lease, during which the leader answers reads without asking a quorum. A restarted replica always waits until such a
-    /// lease must have expired.
+    /// The longest lease that a leader normally asks for. During a lease it answers reads without asking a quorum. A restarted replica
+    /// promises nothing until a lease of this length must have expired.
     package var lease = TimeSpan.milliseconds(300)
     /// A busy leader asks for a lease of one heartbeat interval, plus 1.5 round trips, plus this margin.
     package var leaseMargin = TimeSpan.milliseconds(30)
@@ -28,33 +30,35 @@ package struct Settings: Hashable, Sendable {
     package var clockDriftPerMille: Int64 = 10
     /// The largest random time that is added to a follower's election timeout, so that two rarely become candidates simultaneously.
     package var electionJitter = TimeSpan.milliseconds(80)
-    /// How long a candidate waits for a quorum before it retries under a higher ballot. An arriving promise or fetch extends it.
+    /// How long a candidate waits for a quorum before it retries under a higher ballot. Each arriving promise or fetched batch extends
+    /// this.
     package var candidacyTimeout = TimeSpan.milliseconds(400)
-    /// The limit on the extra time that a candidate waits for a distant quorum, whose answers to its last attempt came too late.
+    /// The longest round trip that elections adapt to. A candidate whose last attempt was answered too late waits up to this much longer.
     package var roundTripMax = TimeSpan.milliseconds(2000)
     /// How long a transfer of several messages waits for the next one before it fails. One message must cross the link in this time.
     package var transferTimeout = TimeSpan.milliseconds(5000)
-    /// How long the next part of a promise may take before the candidate asks for it again. This doubles each time.
+    /// How long a candidate waits for the next message of a large promise before it asks again. The wait doubles with each retry.
     package var promisePartTimeout = TimeSpan.milliseconds(1000)
     /// A leader steps down after this long without a ledger sync, or without progress of its table while a follower's table advances.
     package var stallLimit = TimeSpan.milliseconds(1000)
     /// How long the preferred leader must have kept up before leadership moves to it.
     package var stableTimeBeforeHandover = TimeSpan.milliseconds(1000)
-    /// How long a leader refuses commands for a handover before it cancels the handover.
+    /// How long a handover may take before the leader cancels it. The leader accepts no commands meanwhile.
     package var handoverTimeout = TimeSpan.milliseconds(500)
     /// How long a peer must have had streams with more voters than the leader before leadership moves to it. The two ends of a broken
     /// stream notice it within a second of each other.
     package var connectivityStableTime = TimeSpan.milliseconds(1500)
     package var introductionInterval = TimeSpan.milliseconds(100)
-    /// How long a leader works on a change of members after the last request for it.
+    /// How long a leader keeps working on a change of members after the operator last requested it.
     package var memberRequestTimeout = TimeSpan.milliseconds(5000)
     package var fetchTimeout = TimeSpan.milliseconds(300)
     /// How long a new chosen index may wait to be stored along with another write. After that it gets a write of its own, so an idle node's
     /// ledger soon shows acknowledged writes as chosen.
     package var chosenIndexWriteDelay = TimeSpan.milliseconds(100)
-    /// Under steady writes, the stored chosen index lags by fewer slots than this. After a restart, those slots must be chosen again.
+    /// Under steady writes, the chosen index in the ledger lags behind the true one by fewer slots than this. After a restart, those slots
+    /// must be chosen again.
     package var chosenIndexLagSlotsMax = 512
-    /// Under steady writes, the longest time for which the stored chosen index may lag.
+    /// Under steady writes, the longest time for which the chosen index in the ledger may lag behind the true one.
     package var chosenIndexLagTimeMax = TimeSpan.milliseconds(100)
 
     /// α: slot *s* is governed by the configuration chosen at or below *s − α*. It also bounds the slots in flight. Every release
@@ -76,18 +80,18 @@ package struct Settings: Hashable, Sendable {
     /// A leader takes no commands while its log in memory holds more bytes than this. The next leader may have to recover all of them over
     /// a connection.
     package var leaderLogBytesMax = 32 << 20
-    /// Under a memory limit, a follower whose table is behind takes no entries while its log in memory holds more bytes than this.
+    /// A follower with unapplied entries accepts no more while its log in memory holds more bytes than this. Set under a memory limit.
     package var followerLogBytesMax = Int.max
     /// The most entries that may be queued at the table, and not applied yet.
     package var applyQueueEntriesMax = 4096
 
-    /// The most no-operations that a leader has open at a time. It proposes them so that a new configuration takes effect soon.
+    /// The most no-operations that a leader has in flight. It proposes them to use up the α slots before a new configuration takes effect.
     package var noOperationsInFlightMax = 512
 
     /// Whether a leader slows writes for a follower that would not catch up otherwise.
     package var throttlesWritesForCatchUp = true
-    /// Whether a replica that grants a pre-vote postpones its own, and whether a leader backs off. Safety depends on neither this nor
-    /// `throttlesWritesForCatchUp`, so the state explorer turns both off.
+    /// Whether back-off is on: a replica that grants a pre-vote postpones its own, and a leader waits longer after timeouts and handovers.
+    /// Safety depends on neither this nor `throttlesWritesForCatchUp`, so the model checker turns both off.
     package var isBackoffEnabled = true
     /// The current multiplier of the timeouts with which a replica waits for its peers. It does not lengthen leases.
     var backoff: Int64 = 1
@@ -97,7 +101,7 @@ package struct Settings: Hashable, Sendable {
     package init() {}
 
     /// When the next heartbeat is due. The leaders on a machine align their heartbeats to a few moments per interval, so that those for one
-    /// peer share a datagram. With a single moment, the datagrams of a thousand groups would overflow the peer's socket buffer.
+    /// peer share a datagram. If all used the same moment, a thousand groups would overflow the peer's socket buffer.
     func nextHeartbeatTime(of incarnation: Incarnation, after now: Instant, _ interval: TimeSpan) -> Instant {
         let interval = interval.nanoseconds
         guard interval > 0 else { return now }
@@ -128,20 +132,20 @@ package struct Settings: Hashable, Sendable {
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.
     package var electionTimeout: TimeSpan { baseElectionTimeout * backoff }
 
-    /// The election timeout without back-off.
     var baseElectionTimeout: TimeSpan { grantDuration(for: lease) }
 
-    /// The time that the back-off adds to each timeout. A quiescent group also tolerates an expired lease for this long: on an overloaded
-    /// node, it is the heartbeats of active groups that delay the renewal.
+    /// The time that the back-off adds to each timeout. A group also stays quiescent for this long after its lease has expired: an
+    /// overloaded node renews leases late because of its active groups' heartbeats, and waking more groups would add to those.
     var backoffExtraTime: TimeSpan { baseElectionTimeout * (backoff - 1) }
 
-    /// The delay that a CPU-starved node reports to its leaders as if it were its disk's sync time. Zero on any other node.
+    /// The delay that a CPU-starved node reports to its leaders in place of its disk's sync time. Zero unless the node is starved.
     var starvationDelay: TimeSpan { baseElectionTimeout * (starvationFactor - 1) }
 
-    /// The size from which an entry counts as long. An event loop copies such an entry several times, and sends no heartbeat meanwhile.
+    /// The size from which an entry counts as large. The event loop copies such an entry several times, and sends no heartbeat meanwhile.
     package static let largeEntryBytesMin: Int = 8 << 20
 
-    /// The stall limit for a log of `byteCount` bytes. It grows with the size, since even a healthy disk needs longer for long entries.
+    /// How long a ledger sync may take before it counts as stalled, if the log in memory has `byteCount` bytes. Even a healthy disk needs
+    /// longer for large entries.
     func stallLimit(holding byteCount: Int) -> TimeSpan { stallLimit * Int64(1 + byteCount / (12 << 20)) }
 
     /// A peer that has sent nothing for this long counts as silent.
@@ -153,7 +157,7 @@ package struct Settings: Hashable, Sendable {
         max(peerTimeout, transferTimeout / Int64(messageBytesMax) * Int64(min(byteCount, messageBytesMax)))
     }
 
-    /// How long after a process's stream has closed its last messages may still be read.
+    /// For how long after a peer's stream has closed, messages that the peer sent earlier may still arrive.
     var lateMessageWindow: TimeSpan { heartbeatInterval / 2 }
 
     /// A candidate repeats its requests this often.

@@ -1,14 +1,14 @@
 import DecreeInvariants
 
-/// The acceptor's state: its promise, and what it has accepted under the newest ballot. It accepts entries in slot order, so the log of a
-/// ballot has no gap, and one number acknowledges all of it.
+/// The acceptor's state: its promise, and what it has accepted under the newest ballot. It accepts entries in slot order and without gaps,
+/// so a single slot number can acknowledge all of them.
 struct Acceptor: Hashable, Sendable {
     private(set) var promised: Ballot
     /// The newest ballot under which entries were accepted.
     private(set) var ballot = Ballot.zero
-    /// The first slot that `ballot`'s leader proposed.
+    /// The first slot that the leader proposed under `ballot`.
     private(set) var first: Slot
-    /// The last slot of the gapless run from `first` on that is accepted at `ballot`, or known to be chosen.
+    /// The last slot up to which every slot from `first` on is accepted at `ballot`, or known to be chosen.
     private(set) var upTo: Slot
     /// `accept` messages that arrived out of order, ascending by first slot. Limited to α messages and `Settings.bytesInFlightMax`.
     private(set) var outOfOrderAccepts: [Accept] = []
@@ -46,7 +46,7 @@ struct Acceptor: Hashable, Sendable {
         skip(to: max(first.previous, chosenUpTo), in: log)
     }
 
-    /// Counts the chosen slots up to `slot` as accepted, and the entries of this ballot that follow them in the log.
+    /// Moves `upTo` to `slot`, up to which all is chosen, and then past any following entries that were already accepted at this ballot.
     mutating func skip(to slot: Slot, in log: Log) {
         upTo = slot
         while let entry = log[upTo.next], entry.ballot == ballot { upTo = upTo.next }
@@ -67,7 +67,7 @@ struct Acceptor: Hashable, Sendable {
         }
     }
 
-    /// Accepts the buffered messages that no longer follow a gap.
+    /// Accepts the buffered out-of-order messages whose preceding slots have now arrived.
     mutating func acceptBuffered(into log: inout Log, _ accepted: inout [SlottedEntry]) {
         while let message = outOfOrderAccepts.first, message.first <= upTo.next {
             outOfOrderBytes -= outOfOrderAccepts.removeFirst().entries.byteCount

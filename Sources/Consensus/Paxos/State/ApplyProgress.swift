@@ -1,13 +1,12 @@
 import DecreeInvariants
 
-/// How far the table has applied the log.
 struct ApplyProgress: Hashable, Sendable {
     /// The last slot that was handed to the table. Never below `appliedUpTo`.
     private(set) var queuedForApplyUpTo: Slot
     private(set) var appliedUpTo: Slot
     /// Since when the table has had entries to apply without reporting progress. Nil while it has none.
     private(set) var busySince: Instant?
-    /// After a start, the table first replays what its file lacked, up to this slot.
+    /// The slot up to which the table has to replay the log after a start, because its file was behind.
     private let replayEndSlot: Slot
 
     init(appliedUpTo: Slot, rollingForwardTo end: Slot) {

@@ -9,7 +9,8 @@ package struct BackoffFactor: Hashable, Sendable {
 
     /// The factor for failure detection timeouts. Long timeouts delay a failover, so it decays quickly.
     package static let timeouts = BackoffFactor(maximum: 8, decayTime: .milliseconds(5000))
-    /// The factor for the interval between handovers. The longest interval is shorter than `decayTime`, so waiting does not lower it.
+    /// The back-off for the interval between handovers. Even the longest interval is shorter than `decayTime`, so the factor does not decay
+    /// just because the leader waits for its next handover.
     static let handovers = BackoffFactor(maximum: 128, decayTime: .milliseconds(300_000))
 
     private init(maximum: Int64, decayTime: TimeSpan) {
@@ -19,8 +20,8 @@ package struct BackoffFactor: Hashable, Sendable {
 
     package func value(at now: Instant) -> Int64 { Self.factor(after: failures(at: now)) }
 
-    /// - Parameter needed: the factor that would have avoided this failure, if that is known. The factor rises no further, and a smaller
-    ///   need does not delay its recovery.
+    /// Records a failure, which doubles the factor. If known, `needed` is the factor that would have avoided the failure. The factor is not
+    /// raised once it has reached `needed`, and a failure that half the factor would have avoided is ignored.
     package mutating func recordFailure(needing needed: Int64 = .max, at now: Instant) {
         let count = failures(at: now)
         let factor = Self.factor(after: count)

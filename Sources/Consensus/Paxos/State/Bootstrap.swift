@@ -14,7 +14,8 @@ struct Bootstrap: Hashable, Sendable {
         case join
     }
 
-    /// Where a new learner can join: a configuration's number, and a chosen slot whose snapshot includes it, as reported by `sender`.
+    /// The slot from which a new learner can start, as reported by `sender`: a snapshot at `slot` or later includes the configuration with
+    /// the number `configuration`.
     struct JoinPoint: Hashable, Sendable {
         let configuration: UInt64
         let slot: Slot
@@ -33,17 +34,17 @@ struct Bootstrap: Hashable, Sendable {
     private(set) var knownFirstMembers: [Configuration.Member]
     private let supportedLevel: FeatureLevel
     private(set) var firstMemberLevels: FirstMemberLevels
-    /// The nodes that have stored the same first members.
+    /// The nodes that have confirmed that they stored the same list of first members as this replica.
     private var confirmedNodes: [NodeID] = []
     /// The stored first members that have lost their directories: their nodes came back as non-members, with another incarnation.
     private var lostFirstMembers: [NodeID] = []
-    /// The nodes that the last `waitingFor` notice named.
+    /// The nodes that the bootstrap still waits for, as last reported in a `waitingFor` notice.
     private(set) var missingNodes: [NodeID] = []
     private var nodesWithOtherOrigin: [NodeID] = []
     private var nodesWithoutReplica: [NodeID] = []
     /// The feature levels that the members have reported to this non-member.
     private var levelsByMember: [NodeID: FeatureLevel] = [:]
-    /// Whether the group is known to exist already, perhaps on other nodes only, because a first member has said that it is not in it.
+    /// Whether the group is known to exist already, perhaps on other nodes only. A peer has shown that by reporting itself as a non-member.
     private var groupExists = false
     /// A first member that has stored a different list of first members.
     private var conflictingMember: NodeID?
@@ -85,8 +86,9 @@ struct Bootstrap: Hashable, Sendable {
     /// Whether every node that this replica has to ask has said that it has no replica.
     private var hasRuledOutExistingGroup: Bool { !asksAllNodes || otherNodes.allSatisfy(nodesWithoutReplica.contains) }
 
-    /// Whether all other first members have stored the same members. A lost member never will, so a majority decides without it. Since the
-    /// lost one may have been responsible for asking the other nodes, this replica must then have asked them itself.
+    /// Whether all other first members have stored the same member list. One that has lost its directory never will, so a majority then
+    /// decides without it. The lost member may have been the one to check that no other node has this group already, so this replica must
+    /// then have done that check itself.
     private var isGenesisConfirmed: Bool {
         if confirmedNodes.count == firstMembers.count - 1 { return true }
         let open = membership.genesis.map(\.node).filter {
@@ -107,7 +109,7 @@ struct Bootstrap: Hashable, Sendable {
 
     /// Adopts the nodes of a new cluster file. Returns true if that restarts the bootstrap.
     mutating func updateNodes(firstMembers: [NodeID], otherNodes: [NodeID]) -> Bool {
-        // Keep the first members in the `ready` stage, since they are already stored and their confirmations are being counted.
+        // In the `ready` stage, keep the old first members: they are already stored, and their confirmations are being counted.
         let first = stage == .ready ? self.firstMembers : firstMembers.sorted()
         let restarts = stage == .bootstrapping && first != self.firstMembers
         if restarts {
@@ -125,7 +127,8 @@ struct Bootstrap: Hashable, Sendable {
         if stage == .ready, !isStagePending, isGenesisConfirmed { return (.bootstrapped, membership.genesis) }
         guard stage == .bootstrapping, knownFirstMembers.map(\.node) == firstMembers, hasRuledOutExistingGroup else { return nil }
         guard firstMemberLevels.commonLevel(to: knownFirstMembers) != nil else { return nil }
-        // Don't bootstrap with a majority of witnesses, which directories made under different cluster files can add up to.
+        // Don't bootstrap if most first members are witnesses. That can happen if their directories were made under different cluster
+        // files.
         return knownFirstMembers.hasWitnessQuorum ? nil : (.ready, knownFirstMembers)
     }
 
@@ -140,7 +143,8 @@ struct Bootstrap: Hashable, Sendable {
 
     /// Inspects a message that this non-member can't handle yet, and updates `joinPoint`. Returns true if the group may have added it.
     mutating func recordJoinPoint(_ envelope: Envelope) -> Bool {
-        // Find a chosen slot that includes the sender's configuration. Each one starts a new ballot, so the slot before that will do.
+        // Find a chosen slot at or after the entry with the sender's configuration. A leader starts a new ballot after each change of
+        // members, so the slot before its ballot's first one will do.
         let slot: Slot? =
             switch envelope.message {
             case .heartbeat(let message) where message.ballotFirstSlot > .none: message.ballotFirstSlot.previous
@@ -166,7 +170,8 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     mutating func receive(_ message: Introduction, from sender: ReplicaIdentity, configuration: UInt64, _ output: inout Output) -> Action? {
-        // Only replicas with the same origin bootstrap together. Once a group exists, its log or a snapshot brings what a replica lacks.
+        // Only replicas that started with the same data (none, or the same backup) may form a group. Once the group exists, that no longer
+        // matters: a replica gets what it lacks from the log or a snapshot.
         if stage.isBeforeBootstrap, message.stage.isBeforeBootstrap, message.origin != origin {
             if nodesWithOtherOrigin.appendIfAbsent(sender.node) { output.notices.append(.peerHasOtherOrigin(sender.node)) }
             return nil
@@ -183,18 +188,18 @@ struct Bootstrap: Hashable, Sendable {
         case (.notMember, .bootstrapped):
             isExcluded = own == nil
             learnLevel(of: sender.node, from: message)
-            // A learner has never voted. A non-member that is listed as a voter has lost its votes, and must not join.
+            // Join only if listed as a learner, which has never voted. A non-member that is listed as a voter has lost its votes.
             if let own, own.memberID == identity.memberID, !own.isVoter { return .join }
         case (.bootstrapping, .bootstrapped), (.ready, .bootstrapped):
             guard own?.memberID == identity.memberID else { return .leave(.reported(by: sender.node, naming: own)) }
-            // A ledger that lacks the group's first members has lost its state, or its replica was down while the others treated it as
-            // lost.
+            // If this ledger lacks the group's first members, the replica can't be a member: it has lost its state, or it was down while
+            // the others bootstrapped without it.
             let hasGenesis = stage == .ready && (configuration > 1 || message.members == membership.genesis)
             return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.ledgerLacksGroup(ofGroupOf: sender.node))
         case (.bootstrapping, .bootstrapping):
             guard firstMembers.contains(sender.node) else { return nil }
             firstMemberLevels.learn(from: message, of: sender)
-            // The sender has a new incarnation, and another member may have stored its old one meanwhile. So hear from all members again.
+            // The sender has a new incarnation, and another member may already have stored its old one. So collect all incarnations again.
             if knownFirstMembers.contains(where: { $0.node == sender.node && $0.memberID != sender.memberID }) {
                 knownFirstMembers = [Configuration.Member(identity.memberID)]
             }

@@ -9,22 +9,22 @@ struct Candidacy: Hashable, Sendable {
 
     let ballot: Ballot
     private(set) var phase: Phase
-    /// The ballot whose leader released its lease in favour of this candidate.
+    /// After a handover, the ballot of the leader that gave up its lease in favour of this candidate. Otherwise nil.
     let releasedBallot: Ballot?
-    /// The other replicas that may hold read leases of that ballot. The leases must have expired by `readLeasesEndAt`.
+    /// The other replicas that may still hold read leases granted under `releasedBallot`. Those leases expire by `readLeasesEndAt`.
     private var leaseHolders: [NodeID]
     private var readLeasesEndAt: Instant
     /// When the candidacy began, or when a replica that it still waits for last sent a message.
     private var lastHeardAt: Instant
-    /// When the candidacy began, or when the last part of a promise or of a fetch arrived.
+    /// When the candidacy began, or when a message with part of a promise or with fetched entries last arrived.
     private(set) var lastProgressAt: Instant
     private var votesRequestedAt: Instant
-    /// See `ElectionTimer.extraQuorumWait`.
+    /// How much longer than usual to wait for a distant quorum (see `ElectionTimer.extraQuorumWait`).
     private let extraQuorumWait: TimeSpan
     private let settings: Settings
     private(set) var promises: [PromiseParts] = []
 
-    /// The parts of one acceptor's promise that have arrived.
+    /// What has arrived so far of one acceptor's promise. A large promise comes in several messages (parts).
     struct PromiseParts: Hashable, Sendable {
         let memberID: MemberID
         let parts: UInt16
@@ -53,8 +53,8 @@ struct Candidacy: Hashable, Sendable {
 
     var isPreVoting: Bool { if case .preVoting = phase { true } else { false } }
 
-    /// When the candidate gives up because answers or promise parts are missing. It waits longer for the write of its own ballot, since a
-    /// new ballot would only queue behind that write.
+    /// When the candidacy times out for lack of answers. While its own ballot is still being synced, the candidate waits longer, since the
+    /// write of a new ballot would only queue behind that sync.
     var endsAt: Instant {
         if case .preparing(nil) = phase { return lastProgressAt + settings.transferTimeout }
         return min(lastHeardAt + settings.candidacyTimeout * settings.backoff + extraQuorumWait, lastProgressAt + settings.transferTimeout)
@@ -62,10 +62,10 @@ struct Candidacy: Hashable, Sendable {
 
     var deadline: Instant { min(endsAt, readLeasesEndAt, votesRequestedAt + settings.voteRetryInterval) }
 
-    /// Whether a holder of a read lease has yet to promise. A holder drops its lease when it promises.
+    /// Whether the candidate still waits for the promise of a follower that may hold a read lease. Promising ends that follower's lease.
     var awaitsLeaseHolders: Bool { leaseHolders.contains { node in !promises.contains { $0.memberID.node == node } } }
 
-    /// Stops waiting for the holders once the released ballot's read leases must have expired. Returns true only on the call that does so.
+    /// Stops waiting for the previous leader's read lease holders once their leases must have expired. Returns true only the first time.
     mutating func expireReadLeases(at now: Instant) -> Bool {
         guard now >= readLeasesEndAt else { return false }
         leaseHolders = []
@@ -93,7 +93,8 @@ struct Candidacy: Hashable, Sendable {
         votesRequestedAt = now
     }
 
-    /// If a retry to this acceptor is due, doubles its timeout and returns how many leading parts of its promise have arrived.
+    /// Returns nil unless `prepare` is due to be resent to this acceptor. If it is, doubles the retry timeout, and returns how many parts
+    /// of the acceptor's promise have arrived without a gap.
     mutating func beginRetryIfDue(_ memberID: MemberID, at now: Instant) -> UInt16? {
         guard let index = promises.firstIndex(where: { $0.memberID == memberID }) else { return 0 }
         let promise = promises[index]
@@ -105,10 +106,12 @@ struct Candidacy: Hashable, Sendable {
 
     /// Adds a part of a promise. Returns false if the part is not new.
     mutating func add(_ message: Promise, from memberID: MemberID, at now: Instant) -> Bool {
-        // Short parts travel by datagram, so a missing one was lost and may be retried immediately. An empty part announces long ones.
+        // Small parts of a promise travel by datagram, so a missing one is lost and may be requested again immediately. Large ones need
+        // time to arrive. An empty part announces that large ones follow.
         let isLong = message.entries.isEmpty || message.entries.reduce(0) { $0 + $1.entry.byteCount } > settings.datagramBytesMax
         var timeout = isLong ? settings.promisePartTimeout : .zero
-        // An acceptor whose chosen index has moved between two answers restarts its promise. Parts of the two answers must not be mixed.
+        // If the acceptor's chosen index has moved since its earlier answer, collect its promise anew. Parts of two such answers must not
+        // be mixed.
         if let index = promises.firstIndex(where: { $0.memberID == memberID }) {
             timeout = max(timeout, promises[index].timeout)
             promises[index].timeout = timeout

@@ -1,7 +1,7 @@
 /// How a replica that is behind gets chosen slots: it fetches entries from one peer at a time, or awaits a snapshot. No fetch begins while
 /// it awaits a snapshot. The methods that return a `Bool` say whether to send `nextRequest` now.
 struct CatchUp: Hashable, Sendable {
-    /// The fewest entries in an answer that show that this replica is far behind. A shorter answer only repairs a lost message.
+    /// An answer with at least this many entries shows that this replica is far behind. A shorter one only makes up for a lost message.
     static let bulkFetchEntriesMin: Int = 8
 
     private var fetch: PendingFetch?
@@ -11,10 +11,10 @@ struct CatchUp: Hashable, Sendable {
         var peer: NodeID
         var through: Slot
         var sentAt: Instant
-        /// When the request was sent, or the last run of its answer arrived.
+        /// When the request was sent, or when a message of its answer last arrived.
         var lastHeardAt: Instant
         var timeout: RetryTimeout
-        /// When the first run of the answer arrived.
+        /// When the first message of the answer arrived.
         var firstAnswerAt: Instant?
         /// How many messages one request asks for: enough to fill the link for a round trip.
         var messageCount = 1
@@ -37,7 +37,7 @@ struct CatchUp: Hashable, Sendable {
     var waitsForTable: Bool { fetch?.waitsForTable ?? false }
     var fetchDeadline: Instant { fetch.map { $0.lastHeardAt + $0.timeout.span } ?? .distantFuture }
 
-    /// When to request the snapshot from any peer, if none has sent a message by then.
+    /// The deadline for finding a peer that is known to be up. After it, the snapshot is requested from any peer.
     func snapshotDeadline(_ settings: Settings) -> Instant {
         guard let snapshot, !snapshot.isRequested else { return .distantFuture }
         return snapshot.since + settings.electionTimeout
@@ -52,7 +52,7 @@ struct CatchUp: Hashable, Sendable {
             return true
         }
         fetch?.through = max(through, current.through)
-        // Switch to the announcing peer, which has the slots, if the current one is silent: it may be down, or lack them.
+        // If the peer that is being asked has been silent, it may be down or lack the slots. Switch to `peer`, which has announced them.
         let waitMax = current.timeout.measuredTimeout ?? settings.fetchTimeout
         guard current.peer != peer, !current.waitsForTable, now - current.lastHeardAt >= waitMax else { return false }
         fetch?.peer = peer
@@ -89,7 +89,7 @@ struct CatchUp: Hashable, Sendable {
         current.lastHeardAt = now
         current.firstAnswerAt = firstAnswerAt
         guard !hasMoreMessages || current.hasGap else { return false }
-        // If the wait for the first run was longer than the transfer itself, ask for twice as many runs next time.
+        // If waiting for the answer's first message took longer than receiving the rest, ask for twice as many messages next time.
         if now - firstAnswerAt < firstAnswerAt - current.sentAt {
             current.messageCount = min(current.messageCount * 2, settings.messagesPerFetchMax)
         }

@@ -1,7 +1,7 @@
-/// Decides for what share of the time a leader accepts writes, so that a follower catches up (docs/internals/snapshots.md, "Under load").
-/// It does not limit slots per second: clients' waits would then grow with the number of clients, and slots differ in size.
+/// Decides for what share of the time a leader accepts writes, so that a lagging follower catches up (docs/internals/snapshots.md, "Under
+/// load"). It does not limit slots per second: clients' waits would then grow with the number of clients, and slots differ in size.
 ///
-/// The share is at least a quarter. A follower that needs less is faulty, and must not hold up its group.
+/// Writes always get at least a quarter of the time. A follower that can't catch up even then is faulty, and must not hold up its group.
 struct CatchUpThrottle: Hashable, Sendable {
     private struct Sample: Hashable, Sendable {
         let takenAt: Instant
@@ -17,7 +17,7 @@ struct CatchUpThrottle: Hashable, Sendable {
     }
 
     private static let samplingInterval = TimeSpan.milliseconds(2000)
-    /// The lowest write rate that counts as load. A lower one says little about how fast a follower can apply.
+    /// Writes are throttled only at this many slots per second or more. A lower rate says little about how fast a follower can apply.
     private static let loadSlotsPerSecondMin = 20
     private static let writeTimeShareMin = 0.25
     private static let cooldown = TimeSpan.milliseconds(60_000)
@@ -56,8 +56,8 @@ struct CatchUpThrottle: Hashable, Sendable {
         writeTimeShare = wanted >= Self.writeTimeShareMin && now >= cooldownEndsAt ? min(wanted, 1) : 1
     }
 
-    /// Records that the follower needs a snapshot. If the log was compacted past its previous snapshot, writes are slowed for up to twice
-    /// as long as that attempt took.
+    /// Records that the follower needs a snapshot. If it needed one before, and the log was compacted before it could catch up, writes are
+    /// now throttled for up to twice as long as that failed attempt took.
     mutating func recordSnapshotNeeded(at slot: Slot, _ now: Instant) {
         guard slot != lastSnapshotAttempt?.slot else { return }
         lastSnapshotAttempt = SnapshotAttempt(
@@ -65,12 +65,12 @@ struct CatchUpThrottle: Hashable, Sendable {
     }
 }
 
-/// Turns the share of time allowed for writes into pauses of at most 300 ms.
+/// Pauses a leader's writes, for at most 300 ms at a time, so that they run only for their allowed share of the time.
 struct WritePauses: Hashable, Sendable {
     private static let excessMillisecondsMax = 75.0
 
     private(set) var isPaused = false
-    /// For how many milliseconds writes have run beyond their share.
+    /// By how many milliseconds writes have exceeded their allowed share of the time.
     private var excessMilliseconds = 0.0
 
     mutating func advance(by span: TimeSpan, writeTimeShare: Double) {

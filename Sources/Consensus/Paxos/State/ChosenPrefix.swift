@@ -4,14 +4,15 @@ import DecreeInvariants
 struct ChosenPrefix: Hashable, Sendable {
     /// The chosen index. The value of every slot up to here is in the log or was applied. It never decreases.
     private(set) var upTo: Slot
-    /// The newest stamp at or below `upTo`.
+    /// The latest timestamp in the entries up to `upTo`.
     private(set) var stamp: Stamp
     /// The chosen configurations, ascending by slot. Empty before the bootstrap.
     private(set) var configurations: [ChosenConfiguration]
     /// The chosen settings, ascending by slot. The last ones are in force.
     private(set) var settings: [ChosenSettings]
     private(set) var alpha: Int
-    /// The feature level that all first members support. The ledger stores it as settings at slot 0. It applies only once it is in the log.
+    /// The feature level that all first members support. The ledger stores it under slot 0, but it takes effect only once a leader has put
+    /// it into the log.
     var firstLevel: FeatureLevel
     private let supportedLevel: FeatureLevel
 
@@ -28,13 +29,13 @@ struct ChosenPrefix: Hashable, Sendable {
     var level: FeatureLevel { settings.last?.settings.level ?? .v1 }
     var newest: Configuration? { configurations.last?.configuration }
 
-    /// The configurations that may govern open slots.
+    /// The configurations whose quorums decide the slots that are not chosen yet. There are several only during a change of members.
     var activeConfigurations: ArraySlice<ChosenConfiguration> {
         configurations.isEmpty ? [] : configurations[index(governing: upTo.next)...]
     }
     var hasWitnesses: Bool { activeConfigurations.contains { $0.configuration.members.contains { $0.isWitness } } }
 
-    /// The members of the open configurations, ascending by node. If they list different incarnations of a node, the newer one wins.
+    /// The members of all `activeConfigurations`, ascending by node. If those list different incarnations of a node, the newer one wins.
     var activeMembers: [Configuration.Member] {
         var members = newest?.members ?? []
         for older in activeConfigurations.dropLast().reversed() {
@@ -46,7 +47,7 @@ struct ChosenPrefix: Hashable, Sendable {
     func isMember(_ memberID: MemberID) -> Bool { activeConfigurations.contains { $0.configuration.names(memberID) } }
     func isVoter(_ memberID: MemberID) -> Bool { activeConfigurations.contains { $0.configuration.isVoter(memberID) } }
 
-    /// Whether these members are a quorum of every configuration that governs open slots.
+    /// Whether these members are a quorum in each of the `activeConfigurations`.
     func isQuorum(_ memberIDs: [MemberID]) -> Bool {
         activeConfigurations.allSatisfy { open in memberIDs.count { open.configuration.isVoter($0) } >= open.configuration.quorum }
     }
@@ -54,7 +55,7 @@ struct ChosenPrefix: Hashable, Sendable {
     /// The configuration whose quorum decides `slot`: the last one chosen at least α slots earlier, or else the group's first.
     func governing(_ slot: Slot) -> Configuration { configurations[index(governing: slot)].configuration }
 
-    /// The last slot of the configuration that governs `slot`. Nil if no successor is known.
+    /// The last slot that is decided by the same configuration as `slot`. Nil if no later configuration is known.
     func lastSlot(governedWith slot: Slot) -> Slot? {
         let next = index(governing: slot) + 1
         return next < configurations.count ? firstSlot(governedBy: configurations[next]).previous : nil
@@ -64,7 +65,6 @@ struct ChosenPrefix: Hashable, Sendable {
 
     func configurations(above slot: Slot) -> ArraySlice<ChosenConfiguration> { configurations.drop { $0.slot <= slot } }
 
-    /// Extends the prefix by the entry of the next slot.
     mutating func append(_ entry: Entry) {
         upTo = upTo.next
         stamp = max(stamp, entry.stamp)
@@ -77,7 +77,8 @@ struct ChosenPrefix: Hashable, Sendable {
         configurations.append(chosen)
     }
 
-    /// Adopts a snapshot's state, and returns the adopted configurations. A snapshot may lack those that govern only older slots.
+    /// Adopts a snapshot's chosen index, settings and configurations, and returns the adopted configurations. A snapshot may leave out old
+    /// configurations that decide no later slot.
     mutating func install(_ snapshot: InstalledSnapshot) -> [ChosenConfiguration] {
         upTo = max(upTo, snapshot.appliedUpTo)
         stamp = max(stamp, snapshot.stamp)

@@ -7,7 +7,8 @@ enum ImmediateMessage {
     /// Needs no sync, since the ballot was synced in phase 1. The leader's own vote counts separately, once its write is durable.
     case accept(Accept)
     case heartbeat(Heartbeat)
-    /// Reports only what is durable already. The lease that it grants is not stored: a restarted replica waits until it must have expired.
+    /// Needs no sync, since it reports only what is durable already. The lease that it grants is not stored: instead, a restarted replica
+    /// waits until any such lease must have expired.
     case heartbeatReply(HeartbeatReply)
     /// Needs no sync, since read leases are not stored.
     case readGrant(ReadGrant)
@@ -42,10 +43,10 @@ enum Claim: Hashable, Sendable {
     case accept(Acknowledgement)
     /// This replica has stored these fetched entries as chosen.
     case storeFetchedEntries(from: Slot, upTo: Slot)
-    /// The ledger holds the rows of every slot up to here. They were known to be chosen when a new ballot began.
+    /// The ledger holds the entries of all slots up to `upTo`, which was the chosen index when a new ballot began.
     case storeChosenRows(upTo: Slot)
     case enter(Stage)
-    /// This replica has stored a peer's boot, and may address messages to it.
+    /// This replica has stored the ID of a peer's current process (its boot), and so may address messages to that process.
     case storePeerBoot(ReplicaIdentity)
 
     func covers(_ message: Message) -> Bool {

@@ -2,7 +2,7 @@
 struct DiskHealth: Hashable, Sendable {
     /// A sync that takes this long is slow.
     static let slowSyncThreshold: TimeSpan = .milliseconds(50)
-    /// A burst of slow syncs that ends within this time has no effect.
+    /// A burst of slow syncs that ends within this time does not make the disk count as slow.
     private static let toleratedSlowBurstMax: TimeSpan = .milliseconds(2000)
     private static let recoveryTimes: ClosedRange<TimeSpan> = TimeSpan.milliseconds(5000)...TimeSpan.milliseconds(320_000)
     /// If a disk turns slow again within this time, it must be fast for twice as long to count as recovered.
@@ -21,8 +21,8 @@ struct DiskHealth: Hashable, Sendable {
     /// When an idle replica has to sync, in order to learn whether its disk has recovered.
     private(set) var probeDueAt: Instant = .distantFuture
 
-    /// The sync time that replicas use to compare their disks. Isolated slow syncs do not raise it to `slowSyncThreshold`, since no probe would
-    /// follow to correct it.
+    /// The sync time by which replicas compare their disks. After only isolated slow syncs it stays below `slowSyncThreshold`: an idle
+    /// replica would not measure again, so a wrong value would stay.
     var syncTime: TimeSpan {
         syncTimeIfSlow ?? (suspectedSlowSince != nil ? averageSyncTime : min(averageSyncTime, Self.slowSyncThreshold - .milliseconds(1)))
     }
@@ -40,8 +40,8 @@ struct DiskHealth: Hashable, Sendable {
         probeDueAt = suspectedSlowSince == nil && syncTimeIfSlow == nil ? .distantFuture : now + probeInterval(after: time, at: now)
     }
 
-    /// The time until the next probe sync. A node may have many ledgers on this disk, so probes become rare while the disk stays slow, and
-    /// while only `recoveryTime` remains to pass.
+    /// The time until the next probe, a sync that only measures the disk. Many ledgers may share the disk, so probes become rarer the
+    /// longer it stays slow. They are also rare once it is fast again, and only has to stay so for `recoveryTime`.
     private func probeInterval(after time: TimeSpan, at now: Instant) -> TimeSpan {
         let wanted: TimeSpan =
             if time >= Self.slowSyncThreshold {

@@ -1,35 +1,35 @@
 import DecreeInvariants
 
-/// A claim whose write has been synced. Only `Durability` creates one, and only from a `SyncReceipt`. `prepare`, `promise` and `accepted`
-/// can't be sent without it.
+/// Proof that the ledger write behind a `Claim` has been synced. Only `Durability` creates one, and only from a `SyncReceipt`. The messages
+/// `prepare`, `promise` and `accepted` can't be sent without it.
 struct DurableClaim: Hashable, Sendable {
     let claim: Claim
 
     fileprivate init(_ claim: Claim) { self.claim = claim }
 }
 
-/// Numbers the ledger's writes, holds each claim until its write is synced, and tracks how much of the log is durable.
+/// Numbers the ledger's writes, holds back whatever depends on a write (a `Claim`) until it is synced, and tracks how much of the log is
+/// durable.
 struct Durability: Hashable, Sendable {
     private var lastWriteNumber: UInt64 = 0
     private var lastSyncedNumber: UInt64 = 0
-    /// When the oldest unsynced write was issued, or when the last receipt came if that is later. Nil while all writes are synced.
+    /// Since when the ledger has had unsynced writes without completing a sync. Nil while all writes are synced.
     private(set) var unsyncedSince: Instant?
-    /// The claims that wait for a sync, ascending by write number.
     private var pendingClaims: [PendingClaim] = []
     /// The newest promise that was sent, and the newest durable acceptance. They are kept for retransmission.
     var lastPromise: DurableClaim?
     var lastAcceptance: DurableClaim?
     /// The last slot up to which chosen entries are durable in this ledger.
     private var durableUpTo: Slot
-    /// The first slot of fetched entries whose write is not synced.
+    /// The first slot that was fetched from a peer and is not synced yet. Nil if there is none.
     private var firstUnsyncedFetchedSlot: Slot?
     /// The chosen index in the last write that included one.
     private(set) var writtenChosenIndex: Slot
     /// Since when `writtenChosenIndex` lags behind the chosen index. Nil while it does not.
     private(set) var chosenIndexUnsavedSince: Instant?
-    /// How many times longer than usual the chosen index may wait for another write.
+    /// Multiplies the time that a new chosen index may wait to be stored along with another write.
     var chosenIndexDelayFactor: Int64 = 1
-    /// The ledger's durable chosen index, or a lower one. Only a group with witnesses tracks it.
+    /// A lower bound on the chosen index that the ledger has synced. Only a group with witnesses keeps it up to date.
     private(set) var syncedChosenIndex: Slot
 
     private struct PendingClaim: Hashable, Sendable {
@@ -73,7 +73,7 @@ struct Durability: Hashable, Sendable {
         pendingClaims.append(PendingClaim(write: lastWriteNumber, claim: claim))
     }
 
-    /// Returns the claims that the receipt makes durable. Pass each to `advance` before acting on it.
+    /// Removes and returns the claims whose writes `receipt` shows to be synced. Pass each to `advance` before acting on it.
     mutating func release(_ receipt: SyncReceipt, at now: Instant) -> [DurableClaim] {
         invariant(
             receipt.upTo > lastSyncedNumber && receipt.upTo <= lastWriteNumber, "receipts come in the order of their writes, each once")
@@ -86,7 +86,7 @@ struct Durability: Hashable, Sendable {
         return durable
     }
 
-    /// Extends the durable part of the log. An acceptance counts only at the current `ballot`, since that ballot may overwrite older ones.
+    /// Raises `durableUpTo` after a sync. Accepted entries count only if they are of the current `ballot`, which may overwrite older ones.
     mutating func advance(by durable: DurableClaim, acceptingAt ballot: Ballot) {
         switch durable.claim {
         case .accept(let message) where message.ballot == ballot: durableUpTo = max(durableUpTo, message.upTo)
@@ -99,8 +99,8 @@ struct Durability: Hashable, Sendable {
         }
     }
 
-    /// Resets the durable index for a new ballot. Above the chosen index, that ballot may overwrite what an earlier one made durable. Up to
-    /// the chosen index, some rows may not be synced yet, and the earlier ballot's claims no longer count. So new claims replace them.
+    /// Recomputes `durableUpTo` for a new ballot, which may overwrite any entry above the chosen index. If writes are still unsynced, their
+    /// claims belong to the earlier ballot and no longer count, so this adds new claims for them.
     mutating func beginBallot(accepted: Acknowledgement, chosenUpTo: Slot) {
         guard lastSyncedNumber < lastWriteNumber else { return durableUpTo = accepted.upTo }
         if durableUpTo < chosenUpTo { holdUntilSynced(.storeChosenRows(upTo: chosenUpTo)) }
@@ -119,7 +119,6 @@ struct Durability: Hashable, Sendable {
         durableUpTo = max(durableUpTo, end)
     }
 
-    /// Renumbers the writes so that the last synced one is 0, and returns the offset that was subtracted.
     mutating func renumber() -> UInt64 {
         let offset = lastSyncedNumber
         pendingClaims = pendingClaims.map { PendingClaim(write: $0.write - offset, claim: $0.claim) }

@@ -1,7 +1,7 @@
 /// The votes that a follower counts itself under one ballot, so that it need not wait for the leader's chosen index
 /// (docs/internals/distance.md, "Early learning").
 struct EarlyLearner: Hashable, Sendable {
-    /// The leader's own vote with the highest slot. Only slots up to it may be learned early.
+    /// The newest `Mark`, which is the leader's own vote. This follower may count votes only for the slots up to it.
     private(set) var mark: Mark?
     /// The acknowledgements of other followers, ascending by node.
     private var votes: [Vote] = []
@@ -19,7 +19,8 @@ struct EarlyLearner: Hashable, Sendable {
         votes.insert(Vote(memberID: memberID, upTo: slot), at: votes.firstIndex { $0.memberID.node > memberID.node } ?? votes.count)
     }
 
-    /// The highest marked slot that a quorum and all holders have acknowledged. `own` is the acknowledgement of this replica, `node`.
+    /// The highest slot that this follower can tell is chosen: the leader's `mark` covers it, and a quorum and all read lease holders have
+    /// acknowledged it. `own` is the slot that this replica, on `node`, has acknowledged.
     func chosenUpTo(own: Slot, of node: NodeID, in configuration: Configuration) -> Slot {
         guard let mark else { return .none }
         var end = min(mark.upTo, own)

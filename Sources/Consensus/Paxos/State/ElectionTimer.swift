@@ -18,7 +18,7 @@ struct ElectionTimer: Hashable, Sendable {
     private var lastTimedOutCandidacy: TimedOutCandidacy?
     /// When the stream to the leader closed.
     private var leaderStreamClosedAt: Instant?
-    /// Whether the next candidacy skips the jitter. That is so for the preferred leader's first candidacy after a start.
+    /// Whether the next candidacy starts without a random delay. True for the preferred leader's first candidacy after a start.
     private var skipsJitter: Bool
     private var hasYielded = false
     /// A pre-vote that arrived shortly before this replica could grant it. It is answered again as soon as it can be granted.
@@ -32,7 +32,8 @@ struct ElectionTimer: Hashable, Sendable {
 
     /// - Parameter isPreferred: nil if the group prefers no leader.
     init(earlierProcessesEndedBy: Instant, isPreferred: Bool?, random: UInt64, _ settings: Settings, at now: Instant) {
-        // A process that took long to start may campaign immediately. A live leader and its followers refuse it anyway.
+        // Count the election timeout from the previous process's end, so that a slow start does not delay an election further. If a leader
+        // is alive, it and its followers refuse the pre-vote anyway.
         lastContactAt = max(earlierProcessesEndedBy, now - settings.electionTimeout)
         startupEndsAt = now + settings.heartbeatInterval * 2
         // If all nodes start together, the preferred leader campaigns first. That saves a handover.
@@ -41,7 +42,7 @@ struct ElectionTimer: Hashable, Sendable {
         self.random = random
     }
 
-    /// - Parameter timeoutFactor: how many times longer than usual a leader may be silent.
+    /// When this replica should start an election. `timeoutFactor` multiplies the time for which a leader may be silent.
     func campaignTime(notBefore grantEnd: Instant, timeoutFactor: Int64, _ settings: Settings) -> Instant {
         let earliest = max(grantEnd, backsOffUntil)
         if let crash = crashNoticedAt(settings) { return max(crash, earliest) }
@@ -49,7 +50,8 @@ struct ElectionTimer: Hashable, Sendable {
         return max(lastContactAt + settings.baseElectionTimeout * timeoutFactor, earliest) + jitter
     }
 
-    /// When the leader counts as gone. This ignores the replica's own back-off, which must not delay a candidate that is on time.
+    /// When the leader counts as gone. This replica's own back-off is not added, so that it does not refuse another candidate's timely
+    /// pre-vote.
     func leaderTimeoutAt(_ settings: Settings) -> Instant {
         min(lastContactAt + settings.baseElectionTimeout, crashNoticedAt(settings) ?? .distantFuture)
     }
@@ -62,8 +64,8 @@ struct ElectionTimer: Hashable, Sendable {
 
     mutating func recordClosedStream(to node: NodeID, at now: Instant) { if node == leader { leaderStreamClosedAt = now } }
 
-    /// Lets another candidate go first, and returns whether it did. It yields only once for each attempt of its own, since the other
-    /// candidate may be unable to win.
+    /// Postpones this replica's election so that another candidate can go first, and returns whether it did. It yields only once between
+    /// its own attempts, since the other candidate may be unable to win.
     mutating func tryYieldToOtherCandidate(at now: Instant, _ settings: Settings) -> Bool {
         guard !exchange(&hasYielded, with: true) else { return false }
         backsOffUntil = max(backsOffUntil, now + settings.electionTimeout + extraQuorumWait)
@@ -72,7 +74,7 @@ struct ElectionTimer: Hashable, Sendable {
 
     func nextBallot(above promised: Ballot, of node: NodeID) -> Ballot { Ballot(round: max(promised.round, highestRound) + 1, node: node) }
 
-    /// Restarts the election timeout, and sets the known leader: by default, none.
+    /// Restarts the election timeout, and records the current leader, or that none is known.
     mutating func reset(at now: Instant, leader: NodeID? = nil, ballot: Ballot = .zero) {
         if leader == nil || ballot != leaderBallot { leaderStreamClosedAt = nil }
         skipsJitter = false
@@ -83,29 +85,29 @@ struct ElectionTimer: Hashable, Sendable {
         leaderBallot = ballot
     }
 
-    /// Restarts the timeout, and keeps the known leader.
+    /// Restarts the election timeout without changing the known leader.
     mutating func extend(from now: Instant) { lastContactAt = now }
     mutating func forgetLeader() { leader = nil }
     mutating func observe(_ ballot: Ballot) { highestRound = max(highestRound, ballot.round) }
     mutating func backOff(until end: Instant) { backsOffUntil = end }
 
     mutating func recordTimeout(of candidacy: Candidacy) {
-        // Keep a timed-out phase 1 on record: several later pre-votes may time out while its promises are still in flight.
+        // Do not let a pre-vote's timeout replace that of a phase 1, whose late promises may still arrive after several more pre-votes.
         if candidacy.isPreVoting, lastTimedOutCandidacy?.wasPreVoting == false { return }
         lastTimedOutCandidacy = TimedOutCandidacy(
             ballot: candidacy.ballot, wasPreVoting: candidacy.isPreVoting, waitingSince: candidacy.lastProgressAt)
     }
 
-    /// Sets `extraQuorumWait` from the first late answer to the candidacy that timed out last. Without an answer nothing changes, so a partition
-    /// leaves the timeouts short.
+    /// If this is the first answer to the last candidacy that timed out, sets `extraQuorumWait` to the time that it took. Only a late
+    /// answer lengthens the wait, so a partition leaves the timeouts short.
     mutating func recordLateAnswer(to ballot: Ballot, isPreVote: Bool, at now: Instant, _ settings: Settings) {
         guard let asked = lastTimedOutCandidacy, asked.ballot == ballot, asked.wasPreVoting == isPreVote else { return }
         extraQuorumWait = min(now - asked.waitingSince, settings.roundTripMax)
         lastTimedOutCandidacy = nil
     }
 
-    /// Estimates the round trip from the grant before a handover: a leader that hands over to a distant replica asks for a grant that is
-    /// longer by two round trips.
+    /// Estimates `extraQuorumWait` from the lease that this replica granted just before a handover. A leader that hands over to a distant
+    /// replica asks for a lease that is longer by two round trips.
     mutating func estimateRoundTripFromHandover(grantedFor span: TimeSpan, _ settings: Settings) {
         extraQuorumWait = max(extraQuorumWait, min((span - settings.baseElectionTimeout) / 2, settings.roundTripMax))
     }
@@ -115,8 +117,8 @@ struct ElectionTimer: Hashable, Sendable {
         lastTimedOutCandidacy = nil
     }
 
-    /// Backs off after the node has refused an election, since it limits how many of its replicas campaign concurrently. A replica retries
-    /// less often the longer it has waited. The jitter spreads the retries, so that the node's capacity is not idle between them.
+    /// Postpones this replica's election after its node has refused it, because too many of the node's replicas are campaigning. The longer
+    /// a replica has waited, the less often it retries. Jitter spreads the retries, so that a free turn is soon taken.
     mutating func backOffAfterRefusal(at now: Instant, _ settings: Settings) {
         let longest = min((now - lastContactAt) / 4, settings.electionTimeout * 3)
         backsOffUntil = now + (longest - longest / 64 * Int64(random % 64))

@@ -8,9 +8,10 @@ struct FirstMemberLevels: Hashable, Sendable {
 
     var nodes: [NodeID] { levelsByMember.keys.map(\.node).sorted() }
 
-    /// Records the level in an introduction. A `ready` sender reports it for all first members, since they may not all reach each other.
+    /// Records the feature level that an introduction reports. A sender in the `ready` stage reports it on behalf of all first members,
+    /// since those may not all reach each other.
     mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
-        // Ignore a message in wire version 3, with which every link starts, since it carries no level.
+        // Every link starts at wire version 3, whose introductions carry neither remembered votes nor a level. Ignore those.
         guard message.rememberedVotes != nil else { return }
         // Count at least the oldest supported level. A replica that became ready under an earlier release may report a lower one.
         let level = max(message.supportedLevel, .floor)

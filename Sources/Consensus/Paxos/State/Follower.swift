@@ -1,11 +1,13 @@
 /// What a leader knows of one follower, from its heartbeat replies.
 struct Follower: Hashable, Sendable {
-    /// The follower's node and incarnation. A later incarnation has acknowledged nothing, so it gets a `Follower` of its own.
+    /// The follower's node and incarnation. A new incarnation on that node has acknowledged nothing yet, so it gets a new `Follower`
+    /// record.
     let memberID: MemberID
     var window: SendWindow
     var readLeaseState = FollowerReadLease()
     var catchUpThrottle = CatchUpThrottle()
-    /// The slot that the follower may learn early. The leader sends it a `Mark` once its own write of that slot is synced.
+    /// The slot up to which the follower will be allowed to count votes itself. The leader sends that permission, a `Mark`, once it has
+    /// synced the slot.
     var awaitedMark: Slot?
     /// Whether the follower has accepted the current offer of quiescence.
     var isQuiescent = false
@@ -19,10 +21,10 @@ struct Follower: Hashable, Sendable {
     private(set) var appliedUpTo = Slot.none
     private(set) var storedUpTo = Slot.none
     private(set) var hasFreeSpace = true
-    /// The last `HeartbeatReply.syncTime`. Nil if the follower never reported one.
+    /// The follower's disk sync time, as last reported. Nil if it never reported one.
     private(set) var syncTime: TimeSpan?
     private(set) var supportedLevel = FeatureLevel.floor
-    /// The last `HeartbeatReply.connectedVoterCount`. 0 if the follower never reported one.
+    /// How many voters the follower is connected to, as last reported. 0 if it never reported that.
     private(set) var connectedVoterCount = 0
     /// Since when the follower has been connected to more voters than the leader.
     private(set) var betterConnectedSince: Instant?
@@ -30,16 +32,16 @@ struct Follower: Hashable, Sendable {
     private(set) var caughtUpSince: Instant?
     /// Whether, in its last reply, the follower's applied index was more than α slots behind the leader's.
     private var isFarBehind = false
-    /// Since when the follower has applied more than the leader.
+    /// Since when the follower's applied index has been ahead of the leader's.
     private var aheadOfLeaderSince: Instant?
-    /// What the leader had applied at `leaderAppliedSampledAt`.
+    /// The leader's applied index at the time `leaderAppliedSampledAt`.
     private var leaderAppliedSample = Slot.none
     private var leaderAppliedSampledAt = Instant.zero
     /// The follower's newest clock reading (`HeartbeatReply.probe`), taken in the process `probeBoot`.
     private var probe: Instant?
     private var probeBoot = Boot.unknown
-    /// A clock reading that can be echoed once a quorum confirms this leader after `waitingProbeArrivedAt`. Newer readings do not replace it, or a
-    /// leader without a lease would never echo one.
+    /// A clock reading of the follower that the leader may echo once a quorum has confirmed its leadership after `waitingProbeArrivedAt`.
+    /// Newer readings do not replace it: without a lease, the newest would always be too recent to echo.
     private var waitingProbe: Instant?
     private var waitingProbeArrivedAt = Instant.zero
 
@@ -59,7 +61,8 @@ struct Follower: Hashable, Sendable {
 
     func hasReplied(within span: TimeSpan, at now: Instant) -> Bool { repliedAt.map { now - $0 <= span } ?? false }
 
-    /// Like `hasReplied`, but counts only the group's own heartbeats. Replies to the node's shared heartbeats carry no follower state.
+    /// Whether the follower has answered one of this group's own heartbeats within `span`. Unlike `hasReplied`, this ignores replies to the
+    /// node's shared heartbeats, which say nothing about the follower's state.
     func hasReported(within span: TimeSpan, at now: Instant) -> Bool { now - leaderAppliedSampledAt <= span }
 
     /// Whether the follower has replied under this ballot, and then stopped.
@@ -76,8 +79,8 @@ struct Follower: Hashable, Sendable {
             && hasReplied(within: settings.heartbeatInterval * 4 * settings.backoff, at: now)
     }
 
-    /// - Parameter boot: the follower's current boot.
-    /// - Parameter lease: the lease duration that the answered heartbeat asked for.
+    /// Records a heartbeat reply. `lease` is the duration that the answered heartbeat asked for, and `boot` is the follower's current
+    /// process.
     mutating func record(_ reply: HeartbeatReply, lease: TimeSpan, boot: Boot, _ settings: Settings, at now: Instant) {
         if hasGoneSilent(at: now, settings) {
             caughtUpSince = nil
@@ -106,15 +109,15 @@ struct Follower: Hashable, Sendable {
         }
     }
 
-    /// Updates whether the follower keeps up, which it does if it has applied what the leader had applied `allowedLag` earlier. One whose
-    /// ledger or table stalls does not, however few entries it lacks. Otherwise leadership could move to a replica that can't answer.
+    /// Updates whether the follower keeps up: it must have applied what the leader had applied `allowedLag` ago. So a follower with a
+    /// stalled ledger or table does not keep up, however few entries it lacks, and leadership does not move to it.
     ///
-    /// A lag of more than α slots counts only while it lasts. A distant follower has one after each burst of writes.
+    /// Lagging by more than α slots does not reset `caughtUpSince`, since a distant follower does that after each burst of writes.
     mutating func updateLagAndConnectivity(leaderApplied: Slot, leaderConnectivity: Int, _ settings: Settings, at now: Instant) {
         betterConnectedSince = connectedVoterCount > leaderConnectivity ? betterConnectedSince ?? now : nil
         aheadOfLeaderSince = appliedUpTo > leaderApplied ? aheadOfLeaderSince ?? now : nil
         isFarBehind = appliedUpTo.distance(to: leaderApplied) > settings.alpha
-        // Clear `leaderAppliedSample` for a follower that is still catching up, so that it counts as current as soon as it is near.
+        // While a follower is still catching up, set it no target, so that it counts as caught up as soon as it is within α slots.
         if isFarBehind, caughtUpSince == nil {
             leaderAppliedSample = .none
         } else if now - leaderAppliedSampledAt >= allowedLag(settings) {
@@ -124,14 +127,15 @@ struct Follower: Hashable, Sendable {
         }
     }
 
-    /// The tolerated lag. It exceeds a round trip, since no reply can reflect what the leader applied within the last one.
+    /// How long a follower may lag and still count as keeping up. This exceeds a round trip, since no reply can be more recent than that.
     private func allowedLag(_ settings: Settings) -> TimeSpan { max(settings.stableTimeBeforeHandover / 2, roundTrip * 3 / 2) }
 
     func isAhead(of leaderApplied: Slot, for span: TimeSpan, at now: Instant) -> Bool {
         appliedUpTo > leaderApplied && aheadOfLeaderSince.map { now - $0 >= span } ?? false
     }
 
-    /// Returns the follower's clock reading for the next heartbeat to echo: the newest under a lease, else one from before `quorumConfirmedAt`.
+    /// Returns the follower's clock reading for the next heartbeat to echo. While the leader holds its lease, that is the newest reading.
+    /// Otherwise it must have arrived before a quorum last confirmed the leader.
     mutating func takeProbeToEcho(of boot: Boot?, quorumConfirmedAt: Instant?, holdsLease: Bool) -> Instant? {
         let isConfirmed = quorumConfirmedAt.map { $0 >= waitingProbeArrivedAt } ?? false
         defer { if isConfirmed { waitingProbe = nil } }
@@ -139,7 +143,7 @@ struct Follower: Hashable, Sendable {
         return holdsLease ? probe : isConfirmed ? waitingProbe : nil
     }
 
-    /// Records a reply to the node's heartbeat, which stands in for those of a quiescent group.
+    /// Records the follower's reply to a shared heartbeat, which the node sends on behalf of all its quiescent groups.
     mutating func recordSharedHeartbeatReply(echoedSendTime: Instant, grantEnd: Instant, repliedAt: Instant) {
         self.echoedSendTime = echoedSendTime
         self.grantEnd = grantEnd

@@ -11,7 +11,8 @@ struct FollowerReadLease: Hashable, Sendable {
     /// When the read lease ends. Until then, no slot becomes visible without the follower's acknowledgement. Nil if the leader does not
     /// wait for it.
     private(set) var endsAt: Instant?
-    /// The last slot that may have become visible without this follower. It must have that slot before it may use the lease.
+    /// The last slot that clients may have seen before this follower got its read lease. It must have that slot before it may use the
+    /// lease.
     private(set) var requiredSlotForLease: Slot = .none
     /// A proposed slot by which the leader measures whether the follower is late.
     private var sample: Sample?
@@ -29,8 +30,8 @@ struct FollowerReadLease: Hashable, Sendable {
 
     var holdsLease: Bool { endsAt != nil }
 
-    /// Decides on a read lease from the follower's reply to the heartbeat of `sentAt`. Lateness is measured between two send times on the
-    /// leader, so network distance does not count.
+    /// Decides whether to grant the follower a read lease, given its reply to the heartbeat sent at `sentAt`. The follower's delay is
+    /// measured between two of the leader's send times, so network distance does not count against it.
     mutating func decideOnLease(acknowledged: Slot, last: Slot, sentAt: Instant, _ settings: Settings, at now: Instant) -> Verdict {
         let isOwed = acknowledged < sample?.slot ?? .none
         let age = sample.map { sentAt - $0.takenAt } ?? .zero

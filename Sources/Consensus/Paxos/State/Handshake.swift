@@ -5,7 +5,7 @@
 /// has answered a message addressed to the old one. An older copy does not know the old boot, and stops voting.
 struct Handshake: Hashable, Sendable {
     private let boot: Boot
-    /// The starts of this incarnation that the ledger holds.
+    /// This replica's process starts (boots), as recorded in its ledger.
     private let starts: [Boot]
     /// The handshake stops waiting for silent peers at this moment, when all leases of an earlier start have expired.
     private let timesOutAt: Instant
@@ -16,7 +16,7 @@ struct Handshake: Hashable, Sendable {
         self.timesOutAt = timesOutAt
     }
 
-    /// Whether the handshake runs. The state explorer turns it off by using boots without a random number.
+    /// Whether the handshake runs. The model checker turns it off by using boots without a random part.
     var isRequired: Bool { boot.hasRandomPart }
 
     /// Whether every peer has said what it remembers of this replica, or the wait has timed out.
@@ -24,13 +24,14 @@ struct Handshake: Hashable, Sendable {
 
     func retryInterval(at now: Instant, _ settings: Settings) -> TimeSpan { settings.introductionInterval * (now < timesOutAt ? 1 : 10) }
 
-    /// Returns something that the sender remembers of this incarnation but the ledger lacks. Nil if there is nothing.
+    /// Returns evidence that this replica's directory was rolled back: a boot, ballot or acknowledgement that the sender remembers, but
+    /// that the ledger lacks. Nil if there is none.
     func rollbackEvidence(in envelope: Envelope, promised: Ballot, chosenUpTo: Slot, log: Log) -> RollbackEvidence? {
         let addressed = envelope.to.boot
         if addressed != boot, addressed != .unknown, !hasStarted(as: addressed) { return .start(addressed) }
         guard case .introduction(let message) = envelope.message, let rememberedVotes = message.rememberedVotes else { return nil }
         if rememberedVotes.promised > promised { return .ballot(rememberedVotes.promised) }
-        // Only an entry of a higher ballot overwrites an accepted one, and only chosen slots are compacted.
+        // An acknowledged slot must still be here: either chosen, and so perhaps compacted, or in the log with at least the same ballot.
         let acknowledged = rememberedVotes.acknowledgement
         let isHeld = acknowledged.upTo <= chosenUpTo || log[acknowledged.upTo].map { $0.ballot >= acknowledged.ballot } ?? false
         return isHeld ? nil : .acknowledgement(acknowledged.upTo)
@@ -38,7 +39,7 @@ struct Handshake: Hashable, Sendable {
 
     private func hasStarted(as other: Boot) -> Bool {
         if other.hasRandomPart { return starts.contains(other) }
-        // A boot without a random number comes from release 0.1.0, so only the counts can be compared.
+        // A boot without a random part comes from release 0.1.0, so only its start count can be compared.
         return other <= boot && !isRequired || starts.contains { !$0.hasRandomPart && other <= $0 }
     }
 }

@@ -1,13 +1,13 @@
 /// A leader's state under one ballot.
 struct Leadership: Hashable, Sendable {
     let ballot: Ballot
-    /// Replies to heartbeats from before this moment do not count for the lease.
+    /// When this replica was elected, or last detected a machine pause. Replies to earlier heartbeats do not count for the lease.
     private(set) var since: Instant
     /// The first slot proposed under this ballot.
     let first: Slot
-    /// See `Recovery.ownEntrySlot`.
+    /// The slot of the no-operation that this leader proposed after the entries that it recovered (see `Recovery.ownEntrySlot`).
     let ownEntrySlot: Slot?
-    /// The last slot proposed, and its stamp.
+    /// The last slot that this leader has proposed.
     private(set) var last: Slot
     private var lastStamp: Stamp
     /// Whether the table has applied `ownEntrySlot`. From then on the leader may answer reads.
@@ -17,11 +17,10 @@ struct Leadership: Hashable, Sendable {
     var followers: [Follower]
     var leaseDurations = LeaseDurations()
     private(set) var writePauses = WritePauses()
-    /// The follower for which writes are slowed.
     private(set) var followerCausingThrottle: NodeID?
     private(set) var nextHeartbeatTime: Instant
     private(set) var lastHeartbeatTime: Instant
-    /// Since when heartbeats have offered quiescence. Nothing has been proposed since.
+    /// Since when heartbeats have offered quiescence. Nil if they do not. Any new proposal ends the offer.
     private(set) var offersQuiescenceSince: Instant?
     private(set) var handover: PendingHandover?
     /// No handover begins before this moment. A handover that times out postpones it.
@@ -47,14 +46,13 @@ struct Leadership: Hashable, Sendable {
 
     var deadline: Instant { min(handover?.deadline ?? .distantFuture, min(nextHeartbeatTime, firstReadLeaseEnd)) }
 
-    /// The followers that have read leases, ascending.
     var leaseHolders: [NodeID] { followers.compactMap { $0.readLeaseState.holdsLease ? $0.node : nil } }
     var hasReadLeaseHolders: Bool { followers.contains { $0.readLeaseState.holdsLease } }
     var firstReadLeaseEnd: Instant { followers.reduce(.distantFuture) { min($0, $1.readLeaseState.endsAt ?? $0) } }
     var acknowledgedByLeaseHolders: Slot { followers.reduce(last) { $1.readLeaseState.holdsLease ? min($0, $1.acknowledged) : $0 } }
     var hasUnsentMarks: Bool { followers.contains { $0.awaitedMark != nil } }
 
-    /// The message for a successor, if this leader gives up its lease now.
+    /// The message that asks a successor to take over, once this leader gives up its lease.
     var handoverMessage: Handover { Handover(ballot: ballot, leaseHolders: leaseHolders) }
 
     /// Whether the leader is ready and not handing over. Only then does it change members or settings.
@@ -64,7 +62,7 @@ struct Leadership: Hashable, Sendable {
     func follower(at node: NodeID) -> Follower? { followers.first { $0.node == node } }
     func hasSentNoEntries(for span: TimeSpan, at now: Instant) -> Bool { followers.allSatisfy { now - $0.window.sentAt > span } }
 
-    /// How long a follower has not replied, counted from `since` at the earliest.
+    /// How long the follower has been silent. Time before `since` does not count.
     func timeSinceReply(of follower: Follower?, at now: Instant) -> TimeSpan { now - max(follower?.repliedAt ?? since, since) }
 
     /// The highest feature level that all members support. Nil while a member is silent, since it may come back with an older release.
@@ -73,7 +71,7 @@ struct Leadership: Hashable, Sendable {
         return followers.reduce(settings.supportedLevel) { min($0, $1.supportedLevel) }
     }
 
-    /// Assigns the next slots. Stamps never decrease, even if the wall clock does.
+    /// Assigns the next slots to `contents`, and returns the entries. Their timestamps never decrease, even if the wall clock goes back.
     mutating func propose(_ contents: [Entry.Content], stamp: Stamp) -> [SlottedEntry] {
         lastStamp = max(lastStamp, stamp)
         return contents.map { content in
@@ -101,7 +99,8 @@ struct Leadership: Hashable, Sendable {
 
     mutating func scheduleHeartbeatEarlier(to moment: Instant) { nextHeartbeatTime = min(nextHeartbeatTime, moment) }
 
-    /// Decides whether writes pause until the next heartbeat. Writes are not slowed for a follower with a slow or full disk.
+    /// Decides whether writes pause until the next heartbeat, so that a lagging follower can catch up. A follower with a slow or full disk
+    /// causes no pause. Returns a notice if the follower that causes the throttling has changed.
     mutating func updateWritePauses(at now: Instant, _ settings: Settings) -> Notice? {
         let intact = followers.lazy.filter {
             !$0.hasGoneSilent(at: now, settings) && $0.hasFreeSpace && $0.syncTime ?? .zero < DiskHealth.slowSyncThreshold

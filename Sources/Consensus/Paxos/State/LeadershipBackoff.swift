@@ -2,17 +2,17 @@
 struct LeadershipBackoff: Hashable, Sendable {
     private var timeouts = BackoffFactor.timeouts
     private var handovers = BackoffFactor.handovers
-    /// This replica begins no handover before this moment, unless its disk or its lack of a quorum forces one.
+    /// This replica begins no handover before this moment, unless it is forced to, as by a stalled disk or a lost connection to its quorum.
     private(set) var nextHandoverAt = Instant.zero
 
     func timeoutFactor(at now: Instant) -> Int64 { timeouts.value(at: now) }
 
-    /// Records that this replica lost its leadership to a timeout. It is still running, so it was slow and not dead.
+    /// Records that this replica lost its leadership through a timeout. It was only slow, and not dead, so its timeouts should be longer.
     mutating func recordTimeout(at now: Instant, _ settings: Settings) {
         if settings.isBackoffEnabled { timeouts.recordFailure(at: now) }
     }
 
-    /// Records a handover. Each one counts as a failure, since this replica hands over again only if leadership has come back to it.
+    /// Records a handover, and postpones the next one. Repeated handovers mean that leadership keeps coming back, so the delay doubles.
     mutating func recordHandover(at now: Instant, _ settings: Settings) {
         guard settings.isBackoffEnabled else { return }
         handovers.recordFailure(at: now)

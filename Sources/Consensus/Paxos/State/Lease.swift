@@ -5,8 +5,8 @@ struct LeaseGrant: Hashable, Sendable {
     private var ballot = Ballot.zero
     private var until: Instant
 
-    /// - Parameter earlierProcessesEndedBy: no earlier process can have granted a lease after this. A directory's first has no predecessor.
-    ///   predecessor.
+    /// - Parameter earlierProcessesEndedBy: no earlier process of this replica can have granted a lease after this time. On a directory's
+    ///   first start there was no such process, so nothing has to be waited for.
     init(boot: Boot, earlierProcessesEndedBy: Instant, settings: Settings) {
         startupGuardEndsAt =
             boot.count > 1 ? earlierProcessesEndedBy + settings.grantDuration(for: settings.lease) : earlierProcessesEndedBy
@@ -14,7 +14,7 @@ struct LeaseGrant: Hashable, Sendable {
     }
 
     mutating func extend(for ballot: Ballot, until end: Instant) {
-        // A new ballot replaces the earlier grant: a quorum has elected it, so the earlier lease must be over.
+        // A lease for a new ballot replaces the earlier lease: a quorum has elected the new leader, so that lease must be over.
         until = ballot == self.ballot ? max(until, end) : end
         self.ballot = ballot
     }
@@ -28,19 +28,20 @@ struct LeaseGrant: Hashable, Sendable {
 
 /// A follower's read lease under the ballot that it has promised (docs/internals/distance.md, "Read leases").
 struct HeldReadLease: Hashable, Sendable {
-    /// This follower's clock reading in the first grant. Any message that echoes a later reading was sent under the same ballot.
+    /// This follower's clock reading in the leader's first grant of this lease. A renewal that echoes a later reading must have been sent
+    /// under the same ballot.
     let since: Instant
     var endsAt: Instant
 }
 
-/// Tracks how fresh this replica's table is. The replica sends the leader a probe, which is a reading of its own clock. A leader that is
-/// sure that it still led after the probe arrived answers with its chosen index.
+/// Tracks how stale this replica's table is. The replica sends the leader a reading of its own clock (a probe). A leader that is sure that
+/// it still led after the probe arrived answers with a slot. Once that slot is applied, the table is fresh as of the probe's time.
 struct Freshness: Hashable, Sendable {
     /// The table includes all writes that were acknowledged before this time.
     private(set) var asOf: Instant?
-    /// Answers to probes whose slots are not applied yet, ascending.
+    /// The leader's answers whose slots the table has not applied yet, ascending.
     private var pendingAnswers: [Answer] = []
-    /// Probes before this time are ignored, since they predate a pause of the machine.
+    /// Clock readings from before this time are ignored, since they predate a pause of the machine.
     let notBefore: Instant?
     private static let pendingAnswersMax = 64
 
@@ -53,7 +54,8 @@ struct Freshness: Hashable, Sendable {
 
     mutating func record(probe: Instant, requiredSlot slot: Slot, appliedUpTo: Slot) {
         if let notBefore, probe < notBefore { return }
-        // Drop older answers that need a higher slot. They come from an earlier leader, and that slot may never be chosen.
+        // Drop older answers that wait for a higher slot than this one. They come from an earlier leader, and their slot may never be
+        // chosen.
         while let last = pendingAnswers.last, last.requiredSlot > slot, last.probe <= probe { pendingAnswers.removeLast() }
         if pendingAnswers.count < Self.pendingAnswersMax { pendingAnswers.append(Answer(probe: probe, requiredSlot: slot)) }
         recordApplied(upTo: appliedUpTo)

@@ -6,27 +6,27 @@ struct LeaseDurations: Hashable, Sendable {
         let span: TimeSpan
     }
 
-    /// The time without a lapse after which the span is halved again.
+    /// Once the lease has not lapsed for this long, `backoffFactor` is halved, so that leases get shorter again.
     private static let decayTime = TimeSpan.milliseconds(10_000)
     private static let backoffFactorMax: Int64 = 4
 
-    /// The periods in which all heartbeats asked for the same span. Ascending.
+    /// The history of requested lease durations, oldest first. Within one period, all heartbeats asked for the same duration.
     private var periods: [Period] = []
     /// The longest recent round trip to a quorum. Nil before the first.
     private var roundTrip: TimeSpan?
     private var backoffFactor: Int64 = 1
     private var lapsedAt = Instant.zero
 
-    /// The shortest span that lasts until the next heartbeat is answered.
+    /// The shortest lease that lasts until the next heartbeat has been answered.
     func shortestSufficientDuration(interval: TimeSpan, _ settings: Settings) -> TimeSpan {
         roundTrip.map { min((interval + settings.leaseMargin + $0 * 3 / 2) * backoffFactor, settings.lease) } ?? settings.lease
     }
 
-    /// The span granted by a reply to the heartbeats sent at `sentAt`. Zero if they are so old that the lease has expired anyway.
+    /// The lease duration that the heartbeats sent at `sentAt` asked for. Zero if they are so old that the lease has expired anyway.
     func span(askedAt sentAt: Instant) -> TimeSpan { periods.last { $0.start <= sentAt }?.span ?? .zero }
 
-    /// Returns the span that heartbeats have to ask for now. A reply echoes only the send time, so all heartbeats with the same send time
-    /// must ask for the same span.
+    /// Returns the lease duration that the heartbeats sent now have to ask for, normally `span`. A reply echoes only the send time, so all
+    /// heartbeats with the same send time must ask for the same duration.
     mutating func recordRequestedDuration(for span: TimeSpan, at now: Instant, lastAskedAt: Instant, _ settings: Settings) -> TimeSpan {
         if let last = periods.last, last.span == span || now <= lastAskedAt { return last.span }
         while periods.count > 1, periods[1].start + settings.lease <= now { periods.removeFirst() }
@@ -42,7 +42,7 @@ struct LeaseDurations: Hashable, Sendable {
         lapsedAt = now
     }
 
-    /// Records that a read found the lease expired since `end`. Each lapse doubles the span once.
+    /// Records that a read found the lease expired since `end`. This doubles the duration of later leases, once for each such lapse.
     mutating func recordLapse(at end: Instant) {
         guard roundTrip != nil, end > lapsedAt else { return }
         backoffFactor = min(backoffFactor * 2, Self.backoffFactorMax)

@@ -7,7 +7,7 @@ struct Log: Hashable, Sendable {
     private(set) var start: Slot
     private var slots: Deque<Entry?> = []
     private(set) var byteCount = 0
-    /// The bytes of those entries that are long (`Settings.largeEntryBytesMin`).
+    /// The total size of the large entries in memory (see `Settings.largeEntryBytesMin`).
     private(set) var largeEntryByteCount: Int = 0
     /// The slots that hold a configuration or settings, ascending.
     private(set) var reconfigurationSlots: [Slot] = []
@@ -60,7 +60,8 @@ struct Log: Hashable, Sendable {
         start = max(start, slot)
     }
 
-    /// The run of entries from `from` on. It ends at `through`, at a gap, or at the byte limit. The first entry always fits.
+    /// Returns consecutive entries from slot `from` on. It stops after `through`, at a gap, or at `byteLimit`, which the first entry may
+    /// exceed.
     func entries(from: Slot, through: Slot, byteLimit: Int) -> [Entry] {
         var entries: [Entry] = []
         var bytes = 0

@@ -3,13 +3,13 @@ struct Peers: Hashable, Sendable {
     struct Peer: Hashable, Sendable {
         let node: NodeID
         var incarnation = Incarnation.unknown
-        /// The boot that messages are addressed to. If it has a random number, it is stored durably here.
+        /// The peer's process (boot) that messages are addressed to. The ledger has stored it, unless it has no random part.
         var boot = Boot.unknown
-        /// A newer boot whose write is not synced yet.
+        /// A newer boot of the peer, which the ledger is still storing. `unknown` if there is none.
         var pendingBoot = Boot.unknown
         /// Whether the peer has answered this replica's handshake.
         var hasAnswered = false
-        /// The highest ballot of this incarnation that this replica has promised.
+        /// The highest ballot that this replica has promised to this incarnation of the peer.
         var promised = Ballot.zero
         /// The newest acknowledgement received from this incarnation.
         var acknowledgement = Acknowledgement.none
@@ -18,14 +18,13 @@ struct Peers: Hashable, Sendable {
     /// A non-member that has introduced itself. A membership change may add it.
     struct Newcomer: Hashable, Sendable {
         let memberID: MemberID
-        /// The highest feature level that it supports.
+        /// The highest feature level that the newcomer supports.
         let level: FeatureLevel
     }
 
     private let ownNode: NodeID
-    /// All peers, ascending by node.
     private(set) var all: [Peer] = []
-    /// The latest newcomer of each node, ascending by node.
+    /// For each node, the non-member that last introduced itself from there. Ascending by node.
     private var newcomers: [Newcomer] = []
     /// A configuration that a peer has reported, newer than any known here to be chosen. This replica fetches from its members, but counts
     /// none of their votes.
@@ -94,7 +93,8 @@ struct Peers: Hashable, Sendable {
 
     // MARK: Starts
 
-    /// Whether a message comes from the remembered boot. Among boots without a random number, the newest counts.
+    /// Returns whether to accept a message from this process of the peer: it must be the remembered boot. If neither boot has a random
+    /// part, a newer one is accepted too, and remembered.
     mutating func acceptSenderBoot(_ sender: ReplicaIdentity) -> Bool {
         guard let index = index(of: sender.node) else { return false }
         let isSameIncarnation = all[index].incarnation == sender.incarnation
@@ -121,8 +121,8 @@ struct Peers: Hashable, Sendable {
 
     mutating func markAnswered(_ node: NodeID) { if let index = index(of: node), !all[index].hasAnswered { all[index].hasAnswered = true } }
 
-    /// Records a promise to this member, and returns the record to store with it. Nil for a replaced incarnation, for a boot without a
-    /// random number, and if a higher ballot is known.
+    /// Records that this replica has promised the member's ballot, and returns the record that the ledger has to store. Nil if nothing is
+    /// to be stored: the member was replaced, its boot has no random part, or an equal or higher ballot is recorded already.
     mutating func record(promised ballot: Ballot, of memberID: MemberID) -> PeerMemory? {
         guard let index = index(of: memberID), ballot > all[index].promised else { return nil }
         all[index].promised = ballot

@@ -5,10 +5,9 @@ import DecreeInvariants
 struct Recovery {
     /// The entries to propose, from the first unchosen slot on, without a gap. Never empty.
     private(set) var entries: [SlottedEntry] = []
-    /// The slot of the leader's own entry. Nil if the reported values fill the window of α slots. Then this ballot recovers that window,
-    /// and a later ballot the rest.
+    /// The slot of the new leader's own no-operation, which follows the recovered values. Nil if those already fill the α slots that one
+    /// ballot may have in flight. A later ballot then recovers the rest.
     private(set) var ownEntrySlot: Slot?
-    /// The stamp of the last entry.
     private(set) var stamp: Stamp
     private var next: Slot
     private let ballot: Ballot
@@ -22,8 +21,8 @@ struct Recovery {
         let recovered = Self.highestAccepted(in: reported.flatMap { $0 } + log.rows(from: next), above: chosen.upTo)
         for row in recovered where row.slot <= window {
             while next < row.slot { append(.noOperation) }
-            // A value that may have been chosen keeps its stamp. The entries before it were proposed under its ballot, or recovered by a
-            // leader that knew it, so their stamps are not later. If a stamp would decrease, the value was not chosen, and may be changed.
+            // Keep timestamps from decreasing along the log. That never changes a value that may have been chosen: its proposer had also
+            // proposed or recovered all entries before it, so their timestamps are not later.
             stamp = max(stamp, row.entry.stamp)
             append(row.entry.content)
         }

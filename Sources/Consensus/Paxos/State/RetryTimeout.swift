@@ -5,7 +5,7 @@ struct RetryTimeout: Hashable, Sendable {
     private let maximum: TimeSpan
     private(set) var span: TimeSpan
     private var wasRequestResent = false
-    /// The timeout derived from the last measured answer, without later back-off. Nil before the first answer.
+    /// The timeout as computed from the last measured round trip, before any doubling by back-off. Nil before the first answer.
     private(set) var measuredTimeout: TimeSpan?
 
     init(minimum: TimeSpan, maximum: TimeSpan) {
@@ -14,7 +14,7 @@ struct RetryTimeout: Hashable, Sendable {
         span = minimum
     }
 
-    /// Notes that no answer came in time, and that the request is sent again.
+    /// Doubles the timeout, because no answer came in time and the request is sent again. The doubling starts from at least `step`.
     mutating func doubleAfterTimeout(_ step: TimeSpan) {
         span = min(max(span, step) * 2, maximum)
         wasRequestResent = true

@@ -13,11 +13,13 @@ struct SendWindow: Hashable, Sendable {
     private var timeout: RetryTimeout
     /// The highest slot ever sent.
     private var sentUpTo: Slot
-    /// The slot whose round trip is being measured. It was sent only once, since an answer to a retransmitted slot is ambiguous.
+    /// The slot whose round trip is being measured. It must have been sent only once: after a resend, it is unclear which copy was
+    /// answered.
     private var roundTripSample: SlotTime?
-    /// The value of `acknowledged` at the last reply to a heartbeat sent after all entries. The same value twice in a row means a loss.
+    /// The value of `acknowledged` when the follower last answered a heartbeat that was sent after all entries in flight. If the next such
+    /// reply shows no progress, an entry was lost.
     private var acknowledgedAtLastHeartbeat: Slot?
-    /// The last slot after which the follower reported a gap, and when the leader filled it.
+    /// The slot after which the follower last reported a gap, and when the leader resent the missing entries.
     private var lastGapResend: SlotTime?
     private var streamedMessages = StreamedMessages()
 
@@ -80,8 +82,9 @@ struct SendWindow: Hashable, Sendable {
 
     mutating func recordClosedStream() { streamedMessages.recordClosedStream() }
 
-    /// The chosen index that a heartbeat announces to this follower. A follower fetches announced slots that it lacks. So the index stops
-    /// before messages that are still on the stream, provided that everything chosen has been sent and the leader could resend it.
+    /// Returns the chosen index that a heartbeat announces to this follower. A follower fetches any announced slot that it lacks, so the
+    /// index stops short of entries that are still on their way by stream. That holds only if the leader has sent all chosen entries, and
+    /// could resend them from memory.
     func chosenIndexToAnnounce(of chosenUpTo: Slot, in log: Log) -> Slot {
         guard let first = streamedMessages.firstSlot, chosenUpTo < next, log.start <= acknowledged.next else { return chosenUpTo }
         return min(chosenUpTo, max(acknowledged, first.previous))
@@ -98,8 +101,8 @@ struct SendWindow: Hashable, Sendable {
         timeout.doubleAfterTimeout(settings.heartbeatInterval)
     }
 
-    /// Goes back to the last acknowledged slot, and shrinks the window to one message: the link may just be slow, and the other messages
-    /// still in flight.
+    /// Restarts sending after the last acknowledged slot, but with a window of only one message: the link may just be slow, and the other
+    /// messages may still arrive.
     mutating func rewind(_ settings: Settings) {
         next = acknowledged.next
         roundTripSample = nil
@@ -118,10 +121,10 @@ struct SendWindow: Hashable, Sendable {
         return isRepeated && now - retransmitTimerStartedAt >= timeout.span
     }
 
-    /// Whether to resend the entry after `acknowledged` now, for a reported gap. This is rate-limited for each slot, since each resent
-    /// message causes another report.
+    /// Returns whether to resend the first unacknowledged entry now, after the follower has reported a gap. Resends of one slot are
+    /// rate-limited, since each of them causes another report.
     mutating func tryBeginGapResend(entryBytes: Int, _ settings: Settings, at now: Instant) -> Bool {
-        // With nothing in flight, the window itself sends the entry next.
+        // If nothing is in flight, no resend is needed: the missing entry is the next to be sent anyway.
         guard acknowledged.next < next else { return false }
         // A large entry travels by stream, where it may be overtaken but not lost. So wait as long as this link needs.
         let isDatagram = entryBytes <= settings.datagramBytesMax

@@ -2,19 +2,20 @@
 ///
 /// They travel on a stream, which keeps their order and hardly ever loses one. On a narrow link they wait for seconds, while heartbeats and
 /// short messages overtake them. So neither a gap nor a missing acknowledgement shows that one is lost. A *probe* does: the first few
-/// entries of the oldest message, sent behind it on the stream. An acknowledgement ends with the probe only if the message never arrived.
+/// entries of the oldest message, sent behind it on the stream. If the follower then acknowledges only the probe's entries, the message was
+/// lost.
 struct StreamedMessages: Hashable, Sendable {
     /// What to do if the follower seems to lack the oldest unacknowledged slot.
     enum Repair {
-        /// Nothing, since a message that can't be probed may still be in flight.
+        /// Send nothing yet. The message may still be in flight, and is too small for a probe.
         case wait
-        /// Send the entries up to this slot again. They are a probe, or those that went by datagram before the oldest streamed message.
+        /// Resend the entries up to this slot. They either serve as a probe, or were sent by datagram before the oldest streamed message.
         case resend(through: Slot)
         /// Assume that everything in flight is lost.
         case assumeLoss
     }
 
-    /// A probe may have at most 1/`probeSizeDivisor` of its message's bytes.
+    /// A probe, the resent start of a message, may have at most 1/`probeSizeDivisor` of that message's bytes.
     private static let probeSizeDivisor = 4
 
     /// The slots of each message, ascending.
@@ -33,7 +34,7 @@ struct StreamedMessages: Hashable, Sendable {
         isStreamBroken = true
     }
 
-    /// Whether an acknowledgement up to `slot` shows that a probe has arrived without its message.
+    /// Whether an acknowledgement up to `slot` proves a loss: it covers the probe, but not the rest of the message that was sent before it.
     func isLossProven(byAcknowledgementUpTo slot: Slot) -> Bool { slot == probeEnd }
 
     mutating func acknowledge(upTo slot: Slot) {
@@ -43,7 +44,7 @@ struct StreamedMessages: Hashable, Sendable {
         if let end = probeEnd, end <= slot { probeEnd = nil }
     }
 
-    /// - Parameter stall: how long the follower has acknowledged nothing new.
+    /// Decides what to resend for the slot `missing`. `stall` is how long the follower has acknowledged nothing new.
     mutating func planRepair(of missing: Slot, in log: Log, stall: TimeSpan, _ settings: Settings) -> Repair {
         guard !isStreamBroken, let oldest = messages.first, log[missing] != nil else { return .assumeLoss }
         guard oldest.contains(missing) else { return .resend(through: oldest.lowerBound.previous) }

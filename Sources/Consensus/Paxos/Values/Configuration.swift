@@ -5,7 +5,7 @@ import DecreeInvariants
 package struct Configuration: Hashable, Sendable {
     /// 1 for the group's first configuration, and one more with each change.
     package let number: UInt64
-    /// Ascending by node, each node once.
+    /// The members, ascending by node. Each node appears at most once.
     package let members: [Member]
 
     package struct Member: Hashable, Sendable {

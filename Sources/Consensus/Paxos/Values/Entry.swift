@@ -2,15 +2,15 @@
 package struct Entry: Hashable, Sendable {
     /// The ballot of the acceptance (an acceptor's *vbal* in The Part-Time Parliament).
     package var ballot: Ballot
-    /// The leader's clock when it first proposed the content. A later leader that proposes the content again keeps it, or raises it if
-    /// stamps would decrease.
+    /// The leader's wall clock time when it first proposed this content. A later leader that proposes the content again keeps the time,
+    /// unless it has to raise it so that timestamps never decrease along the log.
     package var stamp: Stamp
     package var content: Content
 
     package enum Content: Hashable, Sendable {
         /// Fills a gap, or is a new leader's own first entry.
         case noOperation
-        /// Bytes that the core does not interpret.
+        /// A command for the state machine. Paxos does not interpret its bytes.
         case command([UInt8])
         /// A change of members. It takes effect α slots after this one.
         indirect case configuration(Configuration)
@@ -39,7 +39,6 @@ extension [Entry] {
     var byteCount: Int { reduce(0) { $0 + $1.byteCount } }
 }
 
-/// An entry and its slot.
 package struct SlottedEntry: Hashable, Sendable {
     package let slot: Slot
     package var entry: Entry

@@ -7,14 +7,14 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
 
     /// The level of a group whose log has not set one: a new group, or one of release 0.1.0.
     package static let v1 = FeatureLevel(rawValue: 1)
-    /// What release 0.7.0 adds.
+    /// The features of release 0.7.0.
     package static let v7 = FeatureLevel(rawValue: 7)
-    /// What release 0.8.0 adds: snapshots of table version 25.
+    /// The features of release 0.8.0, which adds snapshots in version 25 of the table's file format.
     package static let v8 = FeatureLevel(rawValue: 8)
 
-    /// The level of the last release. A node refuses peers that support less, and a group takes no commands before it has reached it.
+    /// The oldest supported level, that of the previous release. A node refuses peers that support less, and a group takes no commands
+    /// until it has reached this level.
     package static let floor: FeatureLevel = v7
-    /// The highest level that this program supports.
     package static let newest: FeatureLevel = v8
 
     /// The oldest release that supports this level. The result is not reliable for a level above `newest`.
@@ -37,7 +37,6 @@ package struct ReplicatedSettings: Hashable, Sendable {
     }
 }
 
-/// Replicated settings and the slot at which they were chosen.
 package struct ChosenSettings: Hashable, Sendable {
     package let slot: Slot
     package let settings: ReplicatedSettings

@@ -73,7 +73,6 @@ package struct Incarnation: RawRepresentable, Hashable, Comparable, Sendable, Cu
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// Not known yet.
     package static let unknown = Incarnation(rawValue: 0)
 
     package static func < (left: Incarnation, right: Incarnation) -> Bool { left.rawValue < right.rawValue }
@@ -91,12 +90,11 @@ package struct Boot: RawRepresentable, Hashable, Comparable, Sendable, CustomStr
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// - Parameter number: the random half. Never 0 for a start of this release.
+    /// `count` is the number of this start, and `number` is the random half, which this release never sets to 0.
     package init(count: UInt64, number: UInt32) {
         rawValue = number == 0 ? count : count << 32 | UInt64(number)
     }
 
-    /// Not known yet.
     package static let unknown = Boot(rawValue: 0)
 
     package var hasRandomPart: Bool { rawValue >> 32 != 0 }

@@ -4,7 +4,7 @@ extension Incarnation {
     /// The upper half of a witness's incarnation: "witn". Part of the disk and wire formats.
     private static let witnessTag: UInt64 = 0x7769_746E
 
-    /// The incarnation of a new directory.
+    /// Makes the incarnation for a newly created data directory from a random number.
     package init(random: UInt64, isWitness: Bool) {
         let lower = random & 0xFFFF_FFFF
         let unmarked = random >> 32 == Self.witnessTag ? lower : random

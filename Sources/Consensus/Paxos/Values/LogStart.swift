@@ -1,7 +1,7 @@
 /// What a witness gets instead of a snapshot: a chosen slot after which its log begins, and the configurations and settings up to there.
 package struct LogStart: Hashable, Sendable {
     package let slot: Slot
-    /// Ascending, and not empty.
+    /// The configurations chosen up to `slot`, ascending. Never empty.
     package private(set) var configurations: [ChosenConfiguration] = []
     package private(set) var settings: [ChosenSettings] = []
 }
@@ -25,7 +25,6 @@ extension LogStart {
         return bytes
     }
 
-    /// Decodes a `LogStart`. Returns nil if the bytes are malformed.
     package init?(bytes: [UInt8]) {
         guard bytes.count >= 8 else { return nil }
         slot = Slot(integer(bytes, at: 0) as UInt64)

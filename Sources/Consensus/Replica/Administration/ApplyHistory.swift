@@ -10,7 +10,7 @@ struct ApplyHistory {
 
     private static let samplingInterval = TimeSpan.milliseconds(1000)
 
-    /// The samples, oldest first. Older ones are thinned out, so that a year takes about 150.
+    /// The samples, oldest first. Older ones are thinned out, so that about 150 samples cover a year.
     private var samples: [Sample] = []
 
     mutating func record(appliedUpTo slot: Slot, at now: Instant) {
@@ -22,7 +22,8 @@ struct ApplyHistory {
         }
     }
 
-    /// A lower bound on how long ago this replica applied a slot beyond `slot`. Zero if it has not, however long the shard has been idle.
+    /// A lower bound on how long a follower that is at `slot` has lagged: the time since this replica applied a later slot. Zero if it has
+    /// applied none, however long the shard has been idle.
     func timeAhead(of slot: Slot, at now: Instant) -> TimeSpan {
         samples.first { $0.slot > slot }.map { now - $0.takenAt } ?? .zero
     }

@@ -8,8 +8,8 @@ struct LostMemberReplacement {
         /// This replica leads, and the given node has come back empty. Its new replica should replace its lost one, as with
         /// `decree replace`.
         case replaceLostMember(NodeID)
-        /// This empty replica is a witness but has to replace a full member, or the reverse, because its cluster file was outdated. It has
-        /// to be created again in the lost member's role.
+        /// This empty replica is a witness, but the member that it has to replace was a full replica, or the reverse. Its cluster file was
+        /// outdated. It has to be created again in the lost member's role.
         case recreateInLostMembersRole(isWitness: Bool)
         /// The group has replaced this replica while it was away. Its directory has to be moved aside, so that the node can start with an
         /// empty one.
@@ -46,7 +46,8 @@ struct LostMemberReplacement {
     /// drops such notices, since a lasting refusal would flood the server's log.
     mutating func suppressIfRepeated(_ notice: Notice) -> Bool {
         guard case .replacement(let node, let answer) = notice else { return false }
-        // Suppress this expected refusal: the new replica keeps asking to join while the change that admits it is still in flight.
+        // Suppress `changeInFlight` after an accepted request: the new replica keeps asking to join until the change that admits it takes
+        // effect.
         if case .proposed? = lastReplacementAnswers[node], answer == .refused(.changeInFlight) { return true }
         return lastReplacementAnswers.updateValue(answer, forKey: node) == answer
     }

@@ -2,8 +2,8 @@ import DecreePaxos
 
 /// Carries out what operators ask of one replica: backups, changes of members, moves of keys, repairs, and hand-overs of leadership.
 final class OperatorTasks {
-    /// Called after a task has given an input to the Paxos group, so that `ShardServer` handles the resulting requests before the task goes
-    /// on.
+    /// Called after a task has given an input to the Paxos group. `ShardServer` then carries out what the replica has requested in
+    /// response, before the task continues.
     var onPaxosInputHandled: () -> Void = {}
     private var handoverWaiters = LeaderHandoverWaiters()
     /// The completions of the tasks that have no answer yet, by task number. `close` answers those that are left.

@@ -4,7 +4,6 @@ package import DecreePaxos
 package struct ShardReport: Hashable, Sendable {
     package enum Role: String, Hashable, Sendable {
         case leader, follower
-        /// The group is still being formed. `membersAwaitedForBootstrap` names the members that are missing.
         case bootstrapping = "unborn"
         /// This replica is no member and does not vote: the configuration lacks this node, or lists it with another data directory.
         case notMember = "stranger"
@@ -26,7 +25,7 @@ package struct ShardReport: Hashable, Sendable {
     package let tableHash: TableHash?
     /// Set if this replica knows that the replicas' tables differ, and that no quorum agrees on one table hash.
     package let tableHashDispute: TableDispute?
-    /// Identifies the group. A group that is restored from a backup gets a different value than the original. 0 before the bootstrap.
+    /// A checksum of the group's first members, which identifies the group. Restoring a backup changes it. 0 before the bootstrap.
     package let genesisChecksum: UInt64
     package let configurationNumber: UInt64
     package let members: [Configuration.Member]
@@ -49,9 +48,7 @@ package struct ShardReport: Hashable, Sendable {
     package let holdsLeaderLease: Bool
     /// Whether this follower holds a valid read lease, which lets it answer linearizable reads itself.
     package let holdsReadLease: Bool
-    /// The followers that this leader has granted read leases.
     package let readLeaseHolders: [NodeID]
-    /// How many of this node's client reads have been forwarded to a leader on another node.
     package let forwardedReadCount: Int
     package let isQuiescent: Bool
     package let isHandingOverLeadership: Bool
@@ -68,21 +65,18 @@ package struct ShardReport: Hashable, Sendable {
     package let ledgerStallDuration: TimeSpan?
     /// How long the table has had entries or reads pending without progress. Nil unless that has reached `tableStallThreshold`.
     package let tableStallDuration: TimeSpan?
-    /// How long this leader of a new, empty group has waited to learn which keys the shard serves. Nil if the replica knows that.
+    /// How long this replica has led a new, empty group without knowing which keys the shard serves. Nil once the key range is known.
     package let timeWaitingToLearnKeyRange: TimeSpan?
-    /// The progress of the snapshot that this replica fetches. Nil if it awaits none.
     package let snapshotFetchProgress: SnapshotFetch.Progress?
     /// The last snapshot that this replica has made or offered to a peer since the process started.
     package let newestSnapshot: SnapshotOffer?
     /// The disk space that was recently lacking to make or receive a snapshot, if any.
     package let snapshotDiskShortage: DiskShortage?
-    /// What a leader knows about the other replicas.
     package let peers: [PeerProgress]
     /// How long each follower has lacked a slot that this leader has applied. Followers that have not answered this leader are missing.
     package let followerLagTimes: [NodeID: TimeSpan]
     package let featureLevel: FeatureLevel
     package let slotWindowSize: Int
-    /// The progress of this leader's moves of keys to other shards.
     package let keyMoves: [KeyMoveProgress]
     package let overdueTransactions: [OverdueTransaction]
     /// How far the clock by which keys expire is ahead of this node's wall clock. Nil unless the table is recent, since an outdated table
@@ -155,7 +149,7 @@ package struct ShardReport: Hashable, Sendable {
         millisecondsAheadOfWallClock = isRecent && !replica.isWitness && !isAwaiting ? replica.expiry.millisecondsAheadOfWallClock : nil
         peers = group.peerProgress
         followerLagTimes = group.peerProgress.filter { $0.repliedAt != nil }.reduce(into: [:]) { times, peer in
-            // The followers of a quiescent group do not report what they apply.
+            // For a quiescent group, use the acknowledged slot, since its followers do not report their applied index.
             times[peer.node] = history.timeAhead(of: replica.status.isQuiescent ? peer.acknowledged : peer.appliedUpTo, at: now)
         }
         featureLevel = group.level

@@ -8,15 +8,15 @@ import DecreeShardState
 final class BackupRequests {
     /// The limit on pending requests. It applies separately to reads of the log and to queries for its end.
     private static let pendingRequestsPerKindMax: Int = 8
-    /// The node ID under which this type reads. No real node has it, so its query IDs never collide with a client's.
+    /// The node ID in this type's own queries. No real node has it, so their IDs never collide with those of clients' queries.
     private static let backupReaderNodeID = NodeID(rawValue: 0)
 
     private let shardName: String
     private let replica: Replica
     private let snapshotExchange: SnapshotExchange
     private var logHolds = LogRetentionHolds()
-    /// For each snapshot that is being made, the first slot that it may lack. The log is kept from there without a time limit, since making
-    /// a large snapshot can outlast a hold in `logHolds`.
+    /// For each snapshot that is being made, the first slot that it may not include. The log is kept from there until the snapshot is done.
+    /// An entry in `logHolds` would not do, since it could expire before a large snapshot is finished.
     private var retainedLogStartsByRequest: [UInt64: Slot] = [:]
     private var logEndQueryCompletions: [QueryID: (AdministrationReply) -> Void] = [:]
     private var logReadsInFlight: Int = 0
@@ -69,9 +69,9 @@ final class BackupRequests {
         if !isTaken { completion(snapshotsBusyReply) }
     }
 
-    /// Has storage check a snapshot for damage. Answers 1 if it is intact, and 0 if it is gone or was discarded. The check itself gives no
-    /// answer, so a read of the first chunk follows it: storage works in order, so that read's result is the check's. The limit on pending
-    /// reads thus limits checks too.
+    /// Has storage check a snapshot for damage. Answers 1 if it is intact, and 0 if it is gone or was discarded. The check reports no
+    /// result, so this then reads the first chunk: storage works in order, so that read succeeds only if the check has passed. The limit on
+    /// pending reads thus also limits checks.
     func checkSnapshotForDamage(slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
         let isTaken = snapshotExchange.tryStartChunkRead(slot: slot, offset: 0, checksForDamage: true) {
             completion(.integerResult($0 == nil ? 0 : 1))
@@ -114,7 +114,7 @@ final class BackupRequests {
         replica.reads.start(.transfers, for: id)
     }
 
-    /// Completes the `findLogEnd` request whose read this answer belongs to. Returns false if there is none.
+    /// Handles the answer if it belongs to a read that `findLogEnd` has started. Returns whether it does.
     func handleAnswerIfOwn(_ answer: ReplicaAnswer) -> Bool {
         guard !logEndQueryCompletions.isEmpty else { return false }
         let id: QueryID
@@ -132,7 +132,7 @@ final class BackupRequests {
     func readLog(from slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
         guard logReadsInFlight < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
         logHolds.retainLog(from: slot, at: replica.timing.now)
-        // Return only entries that have been passed to the table. Beyond those, the ledger may still have a value that was not chosen.
+        // Return only entries that have been passed to the table. In later slots, the ledger may still have a value that was not chosen.
         let last = replica.group.queuedForApplyUpTo
         guard slot <= last else { return completion(.encodedResult(LogPage([], lastAvailableSlot: last).bytes)) }
         let gone: AdministrationReply = .error("this node's log of \(shardName) does not have slot \(slot) any more: ask another node")

@@ -3,7 +3,7 @@ package import DecreeRows
 
 /// Chosen entries of a shard, as `DECREE LOG READ` gives them.
 package struct LogPage: Hashable, Sendable {
-    /// The last slot that the replica could have returned. The page may end earlier.
+    /// The last slot that the replica had available for this read. The page may end before it.
     package let lastAvailableSlot: Slot
     /// The entries, ascending and without a gap. Their ballots are left out, since replicas accept the same value at different ballots.
     package let entries: [SlottedEntry]

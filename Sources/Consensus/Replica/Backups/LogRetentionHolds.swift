@@ -3,7 +3,7 @@ package import DecreePaxos
 /// Keeps compaction from deleting the log entries that backups still need. Each request holds the log from its slot on. A backup never says
 /// that it has ended, so each hold expires.
 package struct LogRetentionHolds: Sendable {
-    /// Requests that come within this time share a hold, which bounds the number of holds.
+    /// Requests that arrive within this time are merged into one entry of `holds`, which bounds the size of that array.
     private static let holdCoalescingWindow: TimeSpan = .milliseconds(2_000)
 
     /// The first slot that each hold keeps, and when it was requested. Oldest first.

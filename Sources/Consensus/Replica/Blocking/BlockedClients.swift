@@ -39,8 +39,8 @@ final class BlockedClients {
         guard replica.status.leads != nil else { return refuse(id) }
         let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.blockingLongPollTimeout)
         for earlier in queues.waiters(of: waiter.client) where earlier.id == id { queues.remove(earlier) }
-        // A client that sends another request has failed to take any element that was reserved for it. Release that element for other
-        // clients.
+        // If a woken client asks to wait again, it has failed to take the element that was reserved for it. Release that element for
+        // others.
         releaseReservations(command.keys, of: waiter.client)
         queues.insert(waiter)
         checkForAvailableElements()
@@ -59,9 +59,8 @@ final class BlockedClients {
         for key in keys where reservations.removeIfReserved(key, for: client) { queues.scheduleElementCheck(key: key) }
     }
 
-    /// Answers the waiter's request with one of three integers. 1 wakes the client. 0 tells its node to send the request again, and to
-    /// ignore keys of the wrong type from now on. -1 tells it to send the request again, and that the types of its keys are still
-    /// unchecked.
+    /// Answers the waiter's request with an integer. 1 wakes the client. 0 and -1 both tell its node to send the request again: 0 if the
+    /// keys' types have been checked, so that wrong types are ignored from now on, and -1 if they have not.
     private func answer(_ waiter: Waiter, isWoken: Bool) {
         guard !waiter.isRemovedFromQueues else { return }
         queues.remove(waiter)
@@ -152,7 +151,7 @@ final class BlockedClients {
         }
     }
 
-    /// Wakes one client for each element, and those first that have waited longest.
+    /// Wakes one client for each available element, starting with the clients that have waited longest.
     private func wakeClients(waitingFor questions: [AwaitElements], _ answers: AvailableElementCounts) {
         // First wake all clients that will get an error, or that only read a stream. They take no element from the others, so they need no
         // reservation.

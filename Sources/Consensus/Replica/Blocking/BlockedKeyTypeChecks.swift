@@ -11,8 +11,8 @@ import DequeModule
 final class BlockedKeyTypeChecks {
     private enum ReadKind: Equatable {
         case linearizable
-        /// A read that does not wait for locked keys, since they may stay locked for long. It can find a wrong type, but not rule one out.
-        /// With `retries`, a linearizable read follows later.
+        /// A read that does not wait for locked keys, since they may stay locked for long. It can find a key of the wrong type, but can't
+        /// prove that there is none. If `retries` is set, a linearizable read follows later.
         case ignoringLocks(retries: Bool)
     }
 
@@ -21,7 +21,7 @@ final class BlockedKeyTypeChecks {
     private unowned let replica: Replica
     private let onWrongType: (Waiter) -> Void
     private var queuedChecks: Deque<(waiter: Waiter, read: ReadKind)> = []
-    /// The reads in flight. Each uses the ID of its waiter's request.
+    /// The type checks whose reads are in flight, by the ID of the blocked client's request.
     private var readsInFlight: [QueryID: (waiter: Waiter, read: ReadKind)] = [:]
     /// The waiters whose check is repeated at `retryAt`, because their keys were locked or their reads were refused.
     private var waitersToRetry: Deque<Waiter> = []

@@ -37,7 +37,6 @@ struct ElementReservations {
         reservationsByDeadline.append(reservation)
     }
 
-    /// Ends the key's oldest reservation, if it has one.
     mutating func endOldest(of key: Key) { if reservationsByKey[key] != nil { end(at: 0, of: key) } }
 
     /// Ends the client's reservation on the key. Returns whether it had one.

@@ -45,8 +45,8 @@ struct WaiterQueues {
     }
 
     private var queuesByWakeCondition: [AwaitElements: Queue] = [:]
-    /// For each key, the wake conditions on it, each with the serial number of its queue. Sorting by these numbers makes the order of
-    /// checks deterministic.
+    /// For each key, the conditions that clients wait for on it, each with a number that gives the order in which their queues were
+    /// created. Sorting by these numbers makes the order of checks deterministic.
     private var queueNumbersByKey: [Key: [AwaitElements: Int]] = [:]
     private var createdQueueCount: Int = 0
     private var waitersByClient: [Waiter.ClientID: [Waiter]] = [:]

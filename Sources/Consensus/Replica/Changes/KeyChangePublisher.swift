@@ -13,8 +13,8 @@ extension KeyChanges {
 /// table's change reports on only while someone needs them.
 final class KeyChangePublisher {
     private static let subscriptionTimeout: TimeSpan = .milliseconds(10_000)
-    /// The least staleness at which client-side caches are emptied, even if `stalenessMax` is lower. A healthy replica would exceed a
-    /// shorter bound now and then, and the caches would be emptied for nothing.
+    /// The lower limit for `stalenessBound`, which applies even if `stalenessMax` is less. A healthy replica would exceed a shorter bound
+    /// now and then, and client-side caches would be emptied for nothing.
     private static let stalenessBoundFloor: TimeSpan = .milliseconds(1000)
 
     private let replica: Replica

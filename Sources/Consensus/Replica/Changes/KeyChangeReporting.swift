@@ -34,8 +34,8 @@ final class KeyChangeReporting {
         turnReportingOnOrOff()
     }
 
-    /// Adds or renews another node's subscription to changed keys. The table turns its change reports on asynchronously. So a new
-    /// subscription is confirmed only once an empty read, queued behind that switch, has been answered.
+    /// Adds or renews another node's subscription to changed keys. The table turns its change reports on asynchronously. So for a new
+    /// subscription, this queues an empty read at the table, and confirms the subscription only once that read is answered.
     func subscribe(_ node: NodeID, readingFrom shard: some CommandExecutor) {
         guard replica.hasTable else { return }
         let isNew = publisher.subscribe(node, firstMessageNumber: timing.random(), at: timing.now)

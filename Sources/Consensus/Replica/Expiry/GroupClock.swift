@@ -13,14 +13,14 @@ package struct GroupClock {
     /// How many nanoseconds each node's wall clock is ahead of this node's monotonic clock.
     private var wallClockOffsetsFromMonotonic: [NodeID: Int64] = [:]
     private var wallClockLastHeardAt: [NodeID: Instant] = [:]
-    /// The total by which `DECREE RESETCLOCK` has set the time for key expiry back. This clock is not set back itself, so it is kept this
-    /// far ahead of the wall clocks.
+    /// The total by which `DECREE RESETCLOCK` commands have set the expiry time back. This clock never jumps back. Instead it runs this far
+    /// ahead of the wall clocks, and the offset is subtracted when keys are expired.
     var totalClockSetback: ClockOffset = .zero
     /// The nodes whose last wall clock reading came with a Paxos promise. Such a reading is less reliable than one from a heartbeat reply,
     /// since a promise may have been delayed for a long time.
     private var nodesWithReadingFromPromise: Set<NodeID> = []
-    /// A leader that has to set this clock for the first time waits for more wall clock readings if the first ones disagree. At this
-    /// deadline it uses those that it has.
+    /// When a leader that sets this clock for the first time stops waiting for the nodes' wall clock readings to agree, and uses those that
+    /// it has. Nil unless they have disagreed.
     private var wallClockAgreementDeadline: Instant?
 
     /// Slewing towards the wall clocks makes this clock run faster or slower by at most this many parts in a thousand.
@@ -63,8 +63,8 @@ package struct GroupClock {
     }
 
     /// Sets a follower's clock from the time in a leader's heartbeat. A delayed heartbeat carries an old time, so the clock goes back no
-    /// further than drift can explain. Otherwise, if this follower became leader, the TTLs that it set would expire early under the next
-    /// leader.
+    /// further than drift can explain. If it fell behind and this follower became leader, the TTLs that it set would expire early under the
+    /// leader after it.
     package mutating func adoptLeaderTime(_ time: Stamp, at now: Instant) {
         guard time > .zero else { return }
         let received = Self.offsetFromMonotonicClock(of: time, at: now)
@@ -110,9 +110,9 @@ package struct GroupClock {
             let most = sinceLast.nanoseconds / 1000 * Self.slewRatePerMilleMax
             self.nanosecondsAheadOfMonotonic = nanosecondsAheadOfMonotonic + min(max(reached - nanosecondsAheadOfMonotonic, -most), most)
         } else {
-            // If the wall clocks disagree, wait for more readings before setting this clock, since the earliest reading may be wrong or
-            // delayed. A clock that starts behind catches up only slowly, and keys that move to another shard lose that lag from their
-            // TTLs.
+            // If the wall clocks disagree, wait for more readings before setting this clock, since the lowest reading may be wrong or
+            // delayed. A clock that starts behind catches up only slowly, and a key that moves to another shard meanwhile expires early by
+            // that lag.
             if leads[0] - reached > Self.initialWallClockSkewMax.nanoseconds {
                 // First wait for a quorum's heartbeat replies, whose readings are fresh. That costs nothing, since a leader without those
                 // replies could not get anything chosen either.
@@ -131,8 +131,7 @@ package struct GroupClock {
         }
     }
 
-    /// The offset from the monotonic clock that this clock should have, going by one node's wall clock. Nil without a reading from that
-    /// node.
+    /// The value that `nanosecondsAheadOfMonotonic` should have according to one node's wall clock. Nil without a reading from that node.
     private func targetOffset(byWallClockOf node: NodeID) -> Int64? {
         wallClockOffsetsFromMonotonic[node].map {
             $0 + Int64(min(totalClockSetback.milliseconds, UInt64(Int64.max / 4_000_000))) * 1_000_000

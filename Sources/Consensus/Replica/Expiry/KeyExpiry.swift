@@ -12,10 +12,10 @@ import DequeModule
 /// table search for expired keys, and proposes entries that each remove a bounded number of them.
 final class KeyExpiry {
     private enum ExpiredKeySearch {
-        /// An ordinary search for expired keys. It starts only if few earlier searches still await the deletion of their keys.
+        /// An ordinary search for expired keys. It starts only if the keys from all but a few earlier searches have been deleted.
         case rateLimited
-        /// An extra search that keeps deletion ahead of the writes that set TTLs. It finds only as many expired keys as those writes call
-        /// for (`KeyRemovalCost`), and does not wait for earlier deletions.
+        /// An extra search, so that keys are deleted faster than clients set new TTLs. It finds only as many expired keys as those writes
+        /// require (`KeyRemovalCost`), and does not wait for earlier deletions.
         case keepUpWithTTLWrites
     }
 
@@ -33,18 +33,18 @@ final class KeyExpiry {
         /// slewed.
         var clockVoters: VoterSet?
         var roundTripIfQuorumIsDistant: TimeSpan?
-        /// The group clock's time as of which the last search has looked for expired keys.
+        /// The group clock's time at the last search for expired keys.
         var lastSearchTime: UInt64 = 0
         /// Whether the next search has to report all expired keys. Normally the table leaves out those that it has already reported.
         var mustSearchAllKeysAgain: Bool = true
-        /// One flag for each proposed entry that removes expired keys and is not applied yet, oldest first. It is true for the last entry
-        /// of a rate-limited search, which ends that search.
+        /// One flag for each proposed entry that removes expired keys and is not applied yet, oldest first. A flag is true if its entry is
+        /// the last one of a rate-limited search: once it is applied, that search no longer counts as in flight.
         var pendingRemovalEndsSearchFlags: Deque<Bool> = []
         var rateLimitedSearchesInFlight: Int = 0
     }
 
-    /// A search for expired keys is in flight until the entries that delete its keys are applied. This is the limit on such searches while
-    /// no client is active. With active clients and a nearby quorum the limit is 1, so that their commands run between the deletions.
+    /// The most searches for expired keys in flight while no client is active. A search is in flight until its keys have been deleted. With
+    /// active clients and a nearby quorum the limit is 1, so that their commands run between the deletions.
     private static let searchesInFlightWhileIdleMax: Int = 8
     /// If the round trip to the quorum is long, the limit on searches in flight is that round trip divided by this.
     private static let roundTripPerSearchInFlight: TimeSpan = .milliseconds(5)
@@ -85,7 +85,7 @@ final class KeyExpiry {
     /// The time by which keys expire: the group clock's time, less the total by which `DECREE RESETCLOCK` has set it back.
     var expiryClockTime: UInt64? { groupClockTime.map(clock.totalClockSetback.shardTime) }
 
-    /// How far the time by which keys expire is ahead of this node's wall clock.
+    /// How far the clock by which keys expire is ahead of this node's wall clock. Nil while the group clock is not set.
     var millisecondsAheadOfWallClock: Int64? {
         expiryClockTime.map { Int64(clamping: $0) - Int64(clamping: timing.wallClockStamp.rawValue) }
     }
@@ -214,8 +214,8 @@ final class KeyExpiry {
     }
 
     private func proposeRemovals(_ removals: [[Key]], isRateLimited isPaced: Bool) {
-        // Give the entries at least the time of the search, even if the clock has been slewed back since. With an earlier time they would
-        // not delete the keys, and the table would not report those keys again.
+        // Date the delete entries no earlier than the search, even if the clock has been slewed back since. With an earlier time, the keys
+        // would not count as expired and would stay, and the table would not report them again.
         guard let time = groupClockTime.map({ max($0, leaderState.lastSearchTime) }) else { return }
         let count = removals.reduce(0) { $0 + proposeRemoval(of: $1, at: time) }
         invariant(count > 0, "a search that finds keys leads to an entry")
@@ -243,8 +243,8 @@ final class KeyExpiry {
         return true
     }
 
-    /// Writes the current time into a command that has waited, so that the wait does not use up its TTL. A `DECREE RESETCLOCK` keeps its
-    /// old time, which has to match the wall clock reading that it also carries.
+    /// Updates the time in a command that has been held back, so that its wait does not shorten the TTL that it sets. A `DECREE RESETCLOCK`
+    /// keeps its old time, which has to match the wall clock reading that it also carries.
     func refreshGroupClockTime(of command: inout [UInt8]) {
         if let groupClockTime, !SessionCommand.isClockReset(command), leaderState.ballot != nil {
             writeGroupClockTime(groupClockTime, into: &command)
@@ -277,8 +277,8 @@ final class KeyExpiry {
         return clock.isTimeKnown
     }
 
-    /// Proposes an entry with the current time, for a read that waits until a key's expiry is in the log. This is needed even if a client's
-    /// write carries that time too, since only an entry of the leader itself makes the replica retry the read.
+    /// Proposes an entry that carries the current time, for a read that may report a key as expired only once the log has reached that
+    /// time. A client's write with the same time would not do: the replica retries such reads only after an entry of the leader itself.
     func proposeClockTimeForWaitingRead() { if let groupClockTime { proposeClockTime(groupClockTime) } }
 
     /// Writes the time of a quorum's wall clocks into a `DECREE RESETCLOCK` command, or 0 if they disagree. Returns false until the leader

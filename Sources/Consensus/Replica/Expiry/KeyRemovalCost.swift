@@ -11,8 +11,8 @@ package enum KeyRemovalCost {
     /// The most hash fields that one log entry removes. This many can be applied in one go, within an entry's usual work limit.
     package static let hashFieldsPerLogEntryMax: Int = 300
     package static let costPerHashField: Int = 4
-    /// While expired keys await removal, each write that sets a TTL makes the leader remove this many keys of the same cost. It is above 1,
-    /// so that the backlog shrinks.
+    /// While expired keys await removal, the leader removes this many keys for each key of the same size that a client gives a TTL. It is
+    /// above 1, so that the backlog shrinks.
     package static let removalsPerTTLWrite: Int = 2
     private static let keyBytesPerCostUnit: Int = 256
 

@@ -18,8 +18,8 @@ package final class ElectionLimiter {
     private var lastElectionWonAt: [NodeID: Instant] = [:]
 
     private static let concurrentNewGroupsMax: Int = 16
-    /// A node that has won an election this recently is probably campaigning in its groups one after another. So a group whose preferred
-    /// leader is that node waits for it, instead of electing another.
+    /// A node that won an election less than this long ago is probably campaigning in its groups one after another. So a group that prefers
+    /// that node as leader waits for it, instead of electing another node.
     private static let campaignDelayAfterPeerWin = TimeSpan.milliseconds(500)
     /// A group without a leader waits at most this long for its preferred leader to campaign, before other replicas do.
     private static let preferredLeaderWaitMax = TimeSpan.milliseconds(20_000)
@@ -53,20 +53,20 @@ package final class ElectionLimiter {
     }
 
     /// Whether another newly created group may hold its first election. Each such group is busy for a while afterwards, and hundreds of
-    /// them together would delay heartbeats and cause further elections. Candidates count towards the limit too, but never block on their
-    /// own, since they may lack a majority and never win.
+    /// them together would delay heartbeats and cause further elections. Candidates count towards the limit only while some new group has a
+    /// leader here, since they may lack a majority and never win.
     fileprivate var hasCapacityForNewGroup: Bool {
         leadersOfNewGroups.replicaCount == 0 || leadersOfNewGroups.replicaCount + candidates.replicaCount < Self.concurrentNewGroupsMax
     }
 
-    /// Whether so many leaders send heartbeats of their own that this takes much of a processor. The threshold is divided by `backoff`, the
-    /// node's overload factor, since an overloaded node has less processor time to spare.
+    /// Whether this node's leaders send so many heartbeats that they use much of a CPU. The threshold is divided by `backoff`, the node's
+    /// overload factor, since an overloaded node has less CPU time to spare.
     func hasManyHeartbeatingLeaders(backoff: Int64) -> Bool { heartbeatingLeaders.replicaCount * Int(backoff) > heartbeatingLeadersMax }
 
     package func mayHandOverLeadership(at now: Instant) -> Bool { now >= nextHandoverAt }
 
-    /// Records that a handover of leadership begins, and sets the earliest moment for the next. A node that is starved of processor time
-    /// runs only in short bursts, so it is allowed a burst of handovers too: up to a peer's limit on concurrent candidates.
+    /// Records that a handover of leadership begins, and sets the earliest moment for the next one. A CPU-starved node runs only in short
+    /// bursts, so it may begin several handovers together: as many as a peer allows concurrent candidates.
     package func recordHandover(at now: Instant, backoff: Int64 = 1, isStarvedOfCPU: Bool = false) {
         let interval = Self.handoverInterval * backoff
         let missedMax = isStarvedOfCPU ? interval * Int64(concurrentCandidatesMax - 1) : .zero

@@ -11,10 +11,10 @@ struct MachinePauseDetector {
     }
 
     private var lastSample: ClockSample?
-    /// The shortest pause that is detected: the wall clock's resolution, and a margin. Followers honour a lease for about this much longer
-    /// than the leader uses it, which roughly covers shorter pauses.
+    /// The shortest pause that is detected: the wall clock's resolution, plus a margin. Shorter pauses are mostly harmless, since followers
+    /// honour a lease for about this much longer than the leader uses it.
     private static let pauseThresholdNanoseconds: Int64 = 5_000_000
-    /// The drift between the wall clock and the monotonic clock that is not taken for a pause, in thousandths of the time between two
+    /// How far the wall clock may drift from the monotonic clock without counting as a pause, in thousandths of the time between two
     /// samples.
     private static let clockDriftPerMilleMax: Int64 = 20
 

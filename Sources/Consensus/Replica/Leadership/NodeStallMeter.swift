@@ -8,14 +8,13 @@ package final class NodeStallMeter: Sendable {
     /// Only a gap in the node's activity that is longer than this counts as a stall. It exceeds the interval of the node's periodic timer,
     /// so that an idle node does not seem stalled.
     private let stallThreshold: TimeSpan
-    /// When the node was last active. Zero before the first activity.
     private let lastActiveAtNanoseconds = Atomic<Int64>(0)
     private let totalStallNanoseconds = Atomic<Int64>(0)
 
     package init(timerInterval: TimeSpan) { stallThreshold = timerInterval * 3 / 2 }
 
     package func recordActivity(at now: Instant) {
-        // Skip the atomic write if the last one is recent. This is a hot path: every replica calls it for every Paxos input.
+        // Skip the atomic write if the stored time is recent. This is a hot path: every replica gets here for every Paxos input.
         guard now.nanoseconds - lastActiveAtNanoseconds.load(ordering: .relaxed) > stallThreshold.nanoseconds / 16 else { return }
         let former = lastActiveAtNanoseconds.exchange(now.nanoseconds, ordering: .relaxed)
         if former != 0, now.nanoseconds - former > stallThreshold.nanoseconds {

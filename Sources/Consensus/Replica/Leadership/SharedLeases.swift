@@ -13,7 +13,6 @@ package final class SharedLeases: Sendable {
         var lastTickAt: Instant?
         /// The node-local numbers (ordinals) of the shards that have had a replica in this process.
         var hostedShardOrdinals: Set<Int> = []
-        /// The longest delay that replicas have passed to `recordOverloadDelay` since the last tick.
         var longestDelaySinceLastTick = TimeSpan.zero
 
         mutating func checkForMachinePause(_ clocks: any Clocks) {
@@ -23,15 +22,14 @@ package final class SharedLeases: Sendable {
         }
     }
 
-    /// How often the node has to call `tick`.
     package let tickInterval: TimeSpan
     package let nodeStallMeter: NodeStallMeter
     private let state: Mutex<State>
     /// A copy of the factor by which timeouts are lengthened. It is atomic so that replicas can read it for every input without the lock.
     private let atomicTimeoutBackoffFactor = Atomic<Int64>(1)
     private let atomicStarvationBackoffFactor = Atomic<Int64>(1)
-    /// A node whose process does not run for longer than this counts as starved: with the usual timeouts, its groups would elect other
-    /// leaders.
+    /// If the process gets no CPU time for longer than this, the node counts as starved. With the usual timeouts, its groups would have
+    /// elected other leaders by then.
     private let cpuStarvationThreshold: TimeSpan
     /// The longest scheduling or network delay that the usual timeouts tolerate. Longer delays make the node lengthen its timeouts.
     private let backoffDelayThreshold: TimeSpan

@@ -5,7 +5,6 @@ extension ShardServer {
     package struct Settings: Hashable, Sendable {
         package let shard: ShardDescription
         package let localNode: NodeID
-        /// All nodes of the cluster.
         package let clusterNodes: [NodeID]
         package let cluster: ClusterSettings
         package let paxosSettings: DecreePaxos.Settings
@@ -46,7 +45,6 @@ extension ShardServer {
         package var peers: [NodeID] {
             (bootstrapMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + nodesWithoutReplica).filter { $0 != localNode }
         }
-        /// The nodes that, by the cluster's configuration, have no replica of this shard.
         var nodesWithoutReplica: [NodeID] { shard.nodes.map { members in clusterNodes.filter { !members.contains($0) } } ?? [] }
     }
 }

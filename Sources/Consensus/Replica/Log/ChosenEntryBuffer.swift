@@ -5,7 +5,6 @@ package import DecreePaxos
 package struct ChosenEntryBuffer {
     private var entries: [SlottedEntry] = []
     private var oldestEntryAddedAt = Instant.zero
-    /// The table has been given all slots up to here.
     private(set) var givenToTableUpTo: Slot
 
     static let bufferedEntriesMax = 64
@@ -21,7 +20,7 @@ package struct ChosenEntryBuffer {
 
     var isEmpty: Bool { entries.isEmpty }
 
-    /// Whether the buffer is full or old enough to go to the table. No timer is set for this: it is checked at the next message or tick.
+    /// Whether the buffered entries are numerous or old enough to pass to the table. No timer is set: each message or tick checks this.
     package func isFlushDue(at now: Instant) -> Bool {
         entries.count >= Self.bufferedEntriesMax || !entries.isEmpty && now - oldestEntryAddedAt >= Self.bufferingTimeMax
     }

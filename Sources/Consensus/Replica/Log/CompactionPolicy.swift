@@ -6,10 +6,10 @@ import DequeModule
 package struct CompactionPolicy {
     /// How many slots below the chosen index are kept for any replica that may fall behind. An entry with n commands counts as n slots.
     private let slotsKeptForCatchUp: Int
-    /// How many more commands than entries have been written to the log. The two differ because several commands can share one entry.
+    /// The number of commands written to the log, minus the number of entries. Several commands can share one entry.
     private var extraCommandCount: UInt64 = 0
-    /// Lets the policy measure the log in commands, although one entry may hold many. For the last slot of each recent write with such
-    /// entries, `position` is the number of commands in the log up to that slot.
+    /// Lets the policy measure the log in commands instead of slots. There is one element for each recent write in which an entry held
+    /// several commands: `slot` is the write's last slot, and `position` the total number of commands up to there.
     private var cumulativeCommandCounts: Deque<(slot: Slot, position: UInt64)> = []
     /// A slot that is followed by at least `slotsKeptForCatchUp` commands. So the log up to here need not be kept for lagging replicas.
     private var lastSlotNotKeptForCatchUp = Slot.none
@@ -27,9 +27,9 @@ package struct CompactionPolicy {
         }
     }
 
-    /// Returns the last slot that may be deleted. The log normally keeps its newest slots (the tail), and all slots from the lowest in
-    /// `needed` on, which lagging peers will soon ask for. Storage still drops those if the log exceeds its size limit. On a full disk,
-    /// only needed slots within the tail are kept.
+    /// Returns the last slot that may be deleted. Normally the log keeps its newest slots (the tail), and also everything from the lowest
+    /// slot in `needed` on, which lagging peers will soon ask for. On a full disk, it keeps only the slots that are both needed and in the
+    /// tail. Storage may drop more if the log exceeds its size limit.
     package func lastDeletableSlot(durable: Slot, chosen: Slot, needed: [Slot], hasFreeSpace: Bool = true) -> Slot {
         let beforeTail = max(chosen.earlier(by: slotsKeptForCatchUp), min(lastSlotNotKeptForCatchUp, chosen))
         let wanted = needed.min().map { hasFreeSpace ? $0.previousSlot : max($0.previousSlot, beforeTail) } ?? chosen

@@ -19,7 +19,6 @@ final class ReplicaLog {
     private var peerRequestsByReadID: [UInt64: LogRequest] = [:]
     private var localCallbacksByReadID: [UInt64: ([SlottedEntry]) -> Void] = [:]
     private var lastReadID: UInt64 = 0
-    /// The slot up to which the table is durable, as it last reported.
     private(set) var tableDurableUpTo = Slot.none
     /// The ledger has deleted its rows up to here, or soon will.
     private(set) var compactedUpTo: Slot
@@ -51,8 +50,8 @@ final class ReplicaLog {
         compaction.recordWrittenEntries(write.entries)
         // Wait until the other shards on this thread have queued their messages too, so that one flush of the network sends them all.
         timing.runAfterAllShardsEndIteration { [ledger] in
-            // Send the entries first, so that the followers commit in parallel with this replica. If the commit began first, its thread
-            // could preempt this one and delay the messages.
+            // Flush the messages before the local commit, so that the followers commit in parallel with this replica. If the commit began
+            // first, its thread could preempt the event loop and delay the messages.
             network.flush()
             ledger.commit(write)
         }
@@ -65,7 +64,7 @@ final class ReplicaLog {
             LedgerReadRequest(requestID: lastReadID, from: request.from, through: request.through, byteLimit: bytesPerLedgerReadMax))
     }
 
-    /// Reads entries for this node itself, and not for a peer. `completion` gets none if `from` has been compacted.
+    /// Reads log entries for this node itself, and not for a peer. `completion` gets an empty array if slot `from` has been compacted.
     func read(from: Slot, through: Slot, completion: @escaping ([SlottedEntry]) -> Void) {
         lastReadID += 1
         localCallbacksByReadID[lastReadID] = completion
@@ -102,9 +101,9 @@ final class ReplicaLog {
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
         let upTo = compaction.lastDeletableSlot(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeDiskSpace)
         invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
-        // While a peer is behind, raise the log's size limit by twice the table's size. The log has to keep all writes that arrive during a
-        // snapshot's transfer, and that takes longer for a larger table. An even longer log would take the peer longer than another
-        // snapshot (`CatchUpCostModel`).
+        // While a peer is behind, raise the log's size limit by twice the table's size. The log has to keep all writes that arrive while
+        // the peer fetches a snapshot, which takes longer for a larger table. Beyond that size, a new snapshot is cheaper than the log
+        // (`CatchUpCostModel`).
         let isAnyBehind = needed.contains { $0 <= tableDurableUpTo }
         ledger.setExtraLogAllowance(bytes: isAnyBehind ? 2 * tableBytes : 0)
         tableDurableUpTo = slot

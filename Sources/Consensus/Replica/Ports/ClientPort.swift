@@ -40,15 +40,12 @@ package protocol ClientPort: AnyObject {
     /// Creates a `ClientPort`. The last argument is the function with which it sends a message to any node, including this one.
     typealias Factory = (ShardServer.Settings, any TimingPort, @escaping (ServiceMessage, NodeID) -> Void) -> any ClientPort
 
-    /// The highest feature level that the shard's group is known to have reached.
     var featureLevel: FeatureLevel { get }
-    /// How many of this node's client reads have been forwarded to a leader on another node.
     var forwardedReadCount: Int { get }
     /// This node's writes that are in the log, but wait there for locked keys.
     var waitingCommands: [WaitingCommand] { get }
     /// Called with the changed keys while `setKeyChangeSubscription` is on. The argument is nil if any key may have changed.
     var onKeysChanged: (KeyChanges?) -> Void { get set }
-    /// The next moment at which `tick` has something to do.
     var nextTickAt: Instant { get }
     var unansweredWriteCount: Int { get }
     var unansweredQueryCount: Int { get }
@@ -59,8 +56,8 @@ package protocol ClientPort: AnyObject {
     /// Adopts changed settings: the peers, or the key ranges that move to other shards.
     func updateSettings(_ settings: ShardServer.Settings)
     func raiseFeatureLevel(to level: FeatureLevel)
-    /// Takes the current leader and the state of the read lease from the status of this node's replica. If the node has no replica, or one
-    /// that is not a member, it also asks the peers who leads.
+    /// Updates the known leader and the read lease from the status of this node's replica. If the node has no replica (`status` is nil), or
+    /// the replica is not a member, asks the peers who leads.
     func learnLeaderFromStatus(_ status: GroupStatus?)
     /// Sets whether the client subscribes to a peer's reports of changed keys. A node needs that if it does not apply the shard's log.
     func setKeyChangeSubscription(_ isWanted: Bool)

@@ -40,7 +40,7 @@ package struct InlineReadRequirements: Hashable, Sendable {
     }
 }
 
-/// The timing of a read: the time as of which keys expire, and which unfinished commands it has to wait for.
+/// The conditions under which a read runs: the time against which it checks TTLs, and which unfinished commands it has to wait for.
 package struct ReadTime: Hashable, Sendable {
     /// The time on the replicas' shared clock for TTLs, in milliseconds since 1970. 0 if it is not known: keys then expire as of the newest
     /// time in an applied entry.

@@ -8,9 +8,9 @@ package protocol LedgerPort: AnyObject {
     /// Reads consecutive log entries from slot `from`, and stops at `through` or at `byteLimit` bytes. The event `ledgerEntriesRead`
     /// follows.
     func read(_ request: LedgerReadRequest)
-    /// Lets the ledger discard its log entries up to `upTo`. It does so in one go, along with a later commit or while it is idle. While the
-    /// log exceeds its size limit it also discards later entries, in small steps, but only up to `durableUpTo`, which the table holds
-    /// durably. No event follows.
+    /// Lets the ledger delete its log entries up to `upTo`, all together, during a later commit or while it is idle. While the log exceeds
+    /// its size limit, the ledger also deletes later entries, a few at a time. It never goes beyond `durableUpTo`, the slot up to which the
+    /// table is durable. No event follows.
     func compact(upTo: Slot, durableUpTo: Slot)
     /// Lets the log exceed its size limit by this many bytes, as long as the disk has ample free space. No event follows.
     func setExtraLogAllowance(bytes count: Int)

@@ -9,8 +9,8 @@ package enum ServiceReply: Hashable, Sendable {
 
     var outcome: Outcome? { if case .outcome(let outcome) = self { outcome } else { nil } }
 
-    /// This reply, with `indeterminate` replaced by `unavailable`. This is for reads that went through the log: a read changes nothing even
-    /// if it was applied, so it is always safe to retry.
+    /// This reply, with the failure `indeterminate` replaced by `unavailable`. Use it for reads that went through the log: a read changes
+    /// nothing even if it was applied, so it is always safe to retry.
     package var withIndeterminateAsUnavailable: ServiceReply {
         if case .failed(.indeterminate) = self {
             .failed(.unavailable("no answer to this read came from its shard; try again"))

@@ -15,8 +15,8 @@ package protocol SnapshotPort: AnyObject {
     /// Verifies a completely received snapshot, replaces the table with it, and applies the later log entries up to `replayThrough`. The
     /// event `snapshotInstalled` follows, or `snapshotRefused` if the snapshot was invalid and has been deleted.
     func install(slot: Slot, replayThrough: Slot)
-    /// Tells storage that all peers have been asked for a snapshot several times, in vain. The event `fileDamaged` follows if the replica
-    /// has a former table that its next opening may repair.
+    /// Tells storage that no peer could provide a snapshot, despite several rounds of requests. If the replica still has a former table
+    /// that reopening might repair, the event `fileDamaged` follows.
     func noPeerHasSnapshot()
     /// Tells storage whether the rows of the local snapshot at `slot` match the other replicas' tables. No event follows.
     func recordVerificationResult(_ slot: Slot, _ judgement: SnapshotVerificationResult)
@@ -27,7 +27,8 @@ package enum SnapshotVerificationResult: Hashable, Sendable {
     case confirmedByQuorum
     /// Other replicas' tables contradict the snapshot, or each other, and no quorum agrees. The snapshot is deleted.
     case disputedWithoutQuorum
-    /// A quorum had other rows. The snapshot is deleted, and the table that it was made from is discarded.
+    /// A quorum of replicas had different rows at the snapshot's slot. The snapshot is deleted, and the table that it was made from is
+    /// discarded.
     case contradictedByQuorum
     /// A backup tool has reported damaged rows in the snapshot. The replica reads the snapshot itself, and if it finds the damage too,
     /// checks the table from which the snapshot was made.

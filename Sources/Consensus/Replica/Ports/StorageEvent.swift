@@ -16,10 +16,10 @@ package enum StorageEvent: Sendable {
     case readsAnswered([Outcome])
     /// The table has dropped this many of its oldest pending reads, so no `readsAnswered` event will cover them.
     case readsDropped(Int)
-    /// Answers `TablePort.readOnView`. The outcome is nil if no view could be opened.
+    /// The result of `TablePort.readOnView`. The outcome is nil if no read-only view of the table could be opened.
     case longReadAnswered(Outcome?)
-    /// The outcome of a read that was a log entry, and took so long that it finished on another thread. It comes after the `entriesApplied`
-    /// event for that entry.
+    /// The outcome of a read that was sent through the log, and took so long that it finished on another thread. It comes after the
+    /// `entriesApplied` event for its entry.
     case readThroughLogAnswered(AppliedCommand)
     /// Whether the table has unfinished long commands, and is ready to continue them. The leader then proposes a `Mutation.step`, the entry
     /// that lets it do so. The event comes whenever the value changes.
@@ -33,8 +33,9 @@ package enum StorageEvent: Sendable {
     /// The table can't write its next batch until another SQLite connection has finished reading its file. The event repeats while that
     /// lasts.
     case tableWriteBlockedByReader
-    /// The table's next batch was sized for free space that has gone since, and does not fit on the disk. The table's file is intact, and
-    /// holds the entries up to this slot. Opening the replica again applies the later ones in smaller batches. The event repeats.
+    /// The next batch of entries to apply does not fit on the disk, because free space has shrunk since the batch was sized. The table's
+    /// file is intact, and holds the entries up to this slot. Reopening the replica applies the later ones in smaller batches. The event
+    /// repeats.
     case tableBatchExceedsFreeSpace(after: Slot)
     /// The table is damaged, as the text describes, and answers nothing more. The replica has to be closed and opened again, which checks
     /// or rebuilds the table.
@@ -43,8 +44,7 @@ package enum StorageEvent: Sendable {
     case tableDurable(upTo: Slot)
     /// The free disk space has fallen below the minimum that the node keeps in reserve, or has risen above it again.
     case freeSpaceChanged(hasFreeSpace: Bool)
-    /// The snapshot that is being made will hold the table as of this slot, which the table has just applied. Until now its slot was
-    /// undecided.
+    /// The slot of the snapshot that is being made is now fixed. The table has just applied that slot.
     case snapshotSlotDetermined(Slot)
     /// Another part of the snapshot that is being made has been copied or hashed.
     case snapshotMakingProgressed
@@ -69,7 +69,7 @@ package struct AppliedCommand: Hashable, Sendable {
         case longCommandStep
         /// A command that could not finish at its own slot, because it was long or its keys were locked, has now finished.
         case deferredCommandFinished
-        /// No command has finished. The value only reports the keys that a command has changed after its own slot, such as a long command.
+        /// Not a command's outcome. The value only reports keys that a command, such as a long one, has changed after its own slot.
         case keyChangesOnly
     }
 
@@ -105,7 +105,7 @@ package struct KeyExpiryReport: Hashable, Sendable {
     package let nextKeyExpiryTime: UInt64?
     /// The expired keys that `findExpiredKeys` has found. Nil if the table sends this report on its own, without a search.
     package let expiredKeys: [[UInt8]]?
-    /// For the hashes among `expiredKeys`: how many of their fields are to be removed.
+    /// For each hash in `expiredKeys`, how many of its fields have expired and are to be removed.
     package var expiredHashFieldCounts: [Key: Int] = [:]
     /// Whether recent writes have set TTLs while expired keys awaited removal. The next search then finds extra keys, so that removal keeps
     /// up with those writes (`KeyRemovalCost`).

@@ -20,7 +20,7 @@ package final class StorageMailbox: Sendable {
         }
     }
 
-    /// The queue needs no limit of its own: it has at most one completion for each storage operation in flight, and callers limit those.
+    /// The queue of completions needs no limit: it has at most one for each storage operation in flight, and callers limit those.
     private let state = Mutex(State())
 
     package init() {}
@@ -90,12 +90,14 @@ package struct AwaitedCompletions: Hashable, Sendable {
 
     package static let all = AwaitedCompletions(includesLedgerCommits: true, includesAppliedEntries: true)
 
-    /// A follower is always woken by its ledger's commit, since it acknowledges only after that. It is woken by applied entries in three
-    /// cases: while clients may be waiting for them, while the table replays the log after a start (the replica can't campaign until then),
-    /// and while the backlog of entries to apply is at its limit.
+    /// Decides which storage results have to wake the event loop for a replica with this status.
     ///
-    /// A leader is always woken by applied entries, since its clients wait for the outcomes. It is woken by its ledger's commit only if its
-    /// own vote may be all that a slot lacks to be chosen, here or at a follower, or if the next apply or write has to wait for the commit.
+    /// A ledger commit always wakes a follower, which can acknowledge only then. It wakes a leader only if the leader's own vote may be all
+    /// that a slot lacks to be chosen, here or at a follower, or if the next apply or write waits for the commit.
+    ///
+    /// Applied entries always wake a leader, whose clients wait for the outcomes. They wake a follower only while clients may be waiting
+    /// for them, while it replays the log after a start (it can't campaign until then), and while its backlog of entries to apply is at the
+    /// limit.
     init(_ status: GroupStatus, hasNextWrite: Bool, _ isTableCurrent: Bool) {
         includesLedgerCommits = status.leads == nil || hasNextWrite || status.awaitsOwnWrite || !isTableCurrent
         includesAppliedEntries = status.mayClientsAwaitApply || !status.hasReplayedLog || status.hasApplyBacklog

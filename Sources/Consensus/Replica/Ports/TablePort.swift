@@ -18,8 +18,8 @@ package protocol TablePort: InlineTable {
     func read(_ queries: [Query], at time: ReadTime)
     /// Drops the oldest reads that have not begun, until at most `count` are left. The event `readsDropped` follows if any were dropped.
     func dropOldestReads(keeping count: Int)
-    /// Runs a query that `read` has answered with `takesLong`, on a view of the rows and another thread. The event `longReadAnswered`
-    /// follows. The caller has to await it before the next call.
+    /// Runs a query that has failed with `takesLong` in `read`, on another thread and a read-only view of the rows. The event
+    /// `longReadAnswered` follows. The caller has to await it before the next call.
     func readOnView(_ query: Query, at time: ReadTime)
     /// Runs the job on the table's thread, in order with entries and reads. The event `tableJobDone` follows.
     func run(_ job: any TableJob)
@@ -65,8 +65,9 @@ package protocol RowsView: AnyObject, Sendable {
     func row(of key: Key) throws -> FoundRow?
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes?
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
-    /// Answers a query from these rows and the state machine of the same moment. Keys expire as of the log's time.
+    /// Answers a query from this view's rows. `machine` must be from the same moment. Keys expire as of the newest time in an applied
+    /// entry.
     func answer(_ query: Query, _ machine: StateMachine) throws -> Outcome
-    /// `body` has to be short, since closing the view waits for it.
+    /// Calls `body` with the view's rows. `body` has to be short, since closing the view waits for it.
     func withRows<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value
 }

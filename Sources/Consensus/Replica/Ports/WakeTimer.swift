@@ -1,7 +1,7 @@
 package import DecreePaxos
 
-/// Saves calls of `TimingPort.wake` by setting the timer only when the deadline moves earlier. If the deadline moves later, the timer fires
-/// early, and is then set again.
+/// Sets a shard's timer only when its deadline moves earlier, which saves calls of `TimingPort.wake`. If the deadline moves later, the
+/// timer fires early, and is then set again.
 package struct WakeTimer {
     private var scheduledFireTime: Instant?
 

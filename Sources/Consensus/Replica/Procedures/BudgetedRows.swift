@@ -34,7 +34,7 @@ package final class BudgetedRows {
         tail.stagedTable.luaStepsLeft = stepsMax
     }
 
-    /// Reads `rows` as they are, with no pending commands laid over them. This suits a procedure whose keys no unapplied command changes.
+    /// Reads `rows` directly, without the effects of unapplied commands. Use it for a procedure whose keys no such command changes.
     package convenience init(
         over rows: any ReadableRows, _ machine: consuming StateMachine, at time: UInt64, level: FeatureLevel, stepsMax: Int
     ) {
@@ -44,8 +44,8 @@ package final class BudgetedRows {
     /// Takes Lua steps from the script's budget, and throws once it is used up. A step is about one Lua instruction.
     package func chargeLuaSteps(_ steps: Int) throws { try rememberingFirstError { try logTail.stagedTable.chargeLuaSteps(steps) } }
 
-    /// Charges the budget for a read that has already finished, and does not throw if that exceeds it. Aborting now would repeat the read
-    /// on another thread, which costs more than keeping its result.
+    /// Charges Lua steps for a read that has already finished, without throwing if they exceed the script's budget. Aborting now would
+    /// repeat the read on another thread, which costs more than keeping its result.
     package func chargeLuaStepsWithoutFailing(_ steps: Int) { try? logTail.stagedTable.chargeLuaSteps(steps) }
 
     var luaStepsLeft: Int { logTail.stagedTable.luaStepsLeft }
@@ -59,8 +59,9 @@ package final class BudgetedRows {
             case .longTransaction(let long): long.budgetedResult(on: self, logTail.stateMachine)
             }
         if let firstError, !(firstError is NeedsOwnThreadError || firstError is KeysLockedError) { throw firstError }
-        // Drop the result of a procedure that hit a limit. A wrong forecast of the unapplied writes may have caused that, and nothing would
-        // notice, since an error reply is logged without a check of the rows that were read.
+        // Discard the result of a procedure that was stopped at a limit. It may have got there only because the predicted effects of
+        // unapplied commands were wrong. Nothing would detect that, since an error reply is logged without checking the rows that were
+        // read.
         return firstError == nil && result?.wasInterrupted == false ? result : nil
     }
 

@@ -2,10 +2,11 @@ import DecreeCommands
 import DecreePaxos
 import DecreeShardState
 
-/// The keys whose writers have to wait while a slow script runs. A first run claims only the keys that the script has declared. Each
-/// failed run widens the claim, so that a script ends after at most four runs.
+/// The keys that a slow script reserves (claims): other writes to them wait while it runs. The first run claims only the keys that the
+/// script has declared. Each failed run widens the claim, so that a script needs at most four runs.
 struct ScriptKeyClaim {
-    /// How often a claim is extended by the keys of a failed run. After that all keys are claimed, since each run seems to use other ones.
+    /// How many times the keys that a failed run used are added to the claim. After that, all keys are claimed, since each run seems to use
+    /// different ones.
     private static let wideningsMax = 2
 
     private(set) var keys = ReadWriteSet()
@@ -20,8 +21,8 @@ struct ScriptKeyClaim {
             keys: wideningCount < Self.wideningsMax ? usage.keys : .allKeys(isExclusive: true), wideningCount: wideningCount + 1)
     }
 
-    /// Returns the claim for the next run, after a row that the script read has changed. If all its keys were already claimed, the row has
-    /// probably expired, so the next run is exclusive.
+    /// Returns the claim for the next run, after a row that the script read has changed. If the script had already claimed all keys that it
+    /// used, the row has probably expired, so the next run also holds back expiry (`isExclusive`).
     func afterConflict(_ usage: ScriptTableView.Usage) -> ScriptKeyClaim {
         usage.includesUnclaimedKeys && wideningCount < Self.wideningsMax ? widened(by: usage) : .exclusive
     }
@@ -34,7 +35,7 @@ struct ScriptKeyClaim {
 final class FailedAttempts {
     private struct Claims {
         var current = ScriptKeyClaim()
-        /// Replaces `current` if the log entry of the last run fails.
+        /// The claim that replaces `current` if the last run's log entry fails, and the ID of the session's previous command.
         var afterConflict: (claim: ScriptKeyClaim, predecessor: CommandID)?
         var changedAt: Instant
     }
@@ -47,7 +48,7 @@ final class FailedAttempts {
     /// The last failure of each command that has been refused as too long.
     private(set) var longTransactions: [CommandID: CommandFailure] = [:]
     private var claimsByCommand: [CommandID: Claims] = [:]
-    /// How long an unused claim is kept. It can have many keys, and its node may never send the command again.
+    /// How long a script's key claim is kept without being used. It may hold many keys, and the script's node may never retry.
     private let claimTimeToLive: TimeSpan
 
     init(procedureTimeout: TimeSpan) { claimTimeToLive = procedureTimeout * 16 }
@@ -83,7 +84,7 @@ final class FailedAttempts {
         if failedCommands.isEmpty { longTransactions = [:] }
         failedCommands.insert(id)
         if failure == .takesLong || longTransactions[id] != nil { longTransactions[id] = failure }
-        // Widen the claim only if the session's previous command succeeded. Otherwise this failure says nothing about the script's keys.
+        // Claim more keys for the retry only if the session's previous command succeeded. Otherwise that command caused this failure.
         if let (claim, predecessor) = claimsByCommand[id]?.afterConflict.take(), !failedCommands.contains(predecessor) {
             claimsByCommand[id]?.current = claim
         }

@@ -27,7 +27,6 @@ final class LogTail {
         var entryIndexesByKey: [HashedKey: EntryIndexesOfKey] = [:]
         /// The index of the last entry that is treated as writing every key: a flush, or a script's result with too many keys to index.
         var lastAllKeysWriteIndex = -1
-        /// The IDs of the commands in `entries`.
         var commandIDs: Set<CommandID> = []
         /// The commands that will probably wait for a transaction across shards.
         var commandsAwaitingLocks: Set<CommandID> = []
@@ -38,14 +37,13 @@ final class LogTail {
     }
 
     fileprivate struct Entry {
-        /// The `Proposal.sequenceInLogTail` of the command.
         let proposalNumber: UInt64
         let commandID: CommandID
         /// The encoded command. It is not kept decoded: few entries are ever run in advance for a script, and freeing all the decoded ones
         /// would cost the event loop time.
         let encodedCommand: [UInt8]
-        /// The time as of which the command will be applied, in Unix milliseconds: the latest one that it or an earlier entry carries. The
-        /// table's own time counts instead if that is later.
+        /// The time at which the command will be applied, in Unix milliseconds: the latest time in this or an earlier entry. If the table's
+        /// time is later, that is used instead.
         let groupClockMilliseconds: UInt64
         let writtenKeys: [HashedKey]
         let lockedKeys: [Key]
@@ -55,8 +53,8 @@ final class LogTail {
         var exceedsLuaStepBudget: Bool = false
     }
 
-    /// The indexes of the entries that write one key. They are staged (run in advance) in order, so every unstaged index follows
-    /// `lastStagedIndex`.
+    /// The indexes of the entries that write one key. These entries are run in advance (staged) in order, so all `unstagedIndexes` are
+    /// above `lastStagedIndex`.
     fileprivate struct EntryIndexesOfKey {
         var lastStagedIndex: Int = -1
         var unstagedIndexes: Deque<Int> = []
@@ -64,12 +62,12 @@ final class LogTail {
         mutating func markFirstAsStaged() { lastStagedIndex = unstagedIndexes.removeFirst() }
     }
 
-    /// The overlay of rows computed in advance is discarded each time that more than this many entries have been applied. Otherwise a
-    /// collection that always has pending writes would pile up removed elements there, and reads would have to skip them. A discard also
-    /// waits until those entries outnumber the unapplied ones, so that rebuilding at most doubles the cost.
+    /// The rows computed in advance are discarded each time that more than this many entries have been applied. Otherwise a collection that
+    /// always has pending writes would pile up deletion markers there, which reads have to skip. The applied entries must also outnumber
+    /// the unapplied ones, so that recomputing at most doubles the cost.
     private static let entriesBetweenResetsMin: Int = 256
-    /// A script's log entry with more keys than this is treated as a write of all keys. To index each key would make the leader's table so
-    /// much slower than the followers' that the leader would give up its role.
+    /// A script's log entry with more keys than this is treated as a write of all keys. Indexing each key would make the leader's table so
+    /// much slower than the followers' that the leader would resign.
     private static let indexedKeysPerEntryMax = 4096
 
     let stagedTable: StagedTable
@@ -216,8 +214,8 @@ final class LogTail {
         unappliedLog.lastAllKeysWriteIndex >= unappliedLog.firstEntryIndex || unappliedLog.entryIndexesByKey[key] != nil
     }
 
-    /// Runs the unapplied entries that write the key on `stagedTable`. These may depend on other keys, so it also runs the earlier entries
-    /// of those keys.
+    /// Runs the unapplied entries that write `key` in advance, on `stagedTable`. They may depend on other keys, so the earlier entries that
+    /// write those keys are run too.
     func stagePendingWrites(_ key: HashedKey) throws {
         guard unappliedLog.lastAllKeysWriteIndex < unappliedLog.firstEntryIndex else { throw NeedsOwnThreadError() }
         guard unappliedLog.entryIndexesByKey[key]?.unstagedIndexes.isEmpty == false else { return }
@@ -254,13 +252,13 @@ final class LogTail {
         }
     }
 
-    /// Applies the last entry to `stagedTable`. The entry holds the writes of the script that has just run, so copying that run's `changes`
-    /// saves executing its commands again.
+    /// Copies `changes`, the writes of the script that has just run, to `stagedTable`. That saves executing the script's log entry, which
+    /// must be the last one appended.
     func stageLastEntry(_ changes: StagedChanges) throws {
         invariant(!unappliedLog.entries.isEmpty, "a script's effects are appended before they are staged")
         let offset = unappliedLog.entries.count - 1
-        // Give up if an earlier entry for one of the keys has not been run in advance, since a key's entries have to run in order. That
-        // happens when one of the script's commands names a key without reading it.
+        // Give up if an earlier entry for one of the keys has not been run in advance, since a key's entries have to run in order. Such an
+        // entry is left if one of the script's commands names the key without reading it.
         guard unappliedLog.entries[offset].writtenKeys.allSatisfy({ unappliedLog.entryIndexesByKey[$0]?.unstagedIndexes.count == 1 }) else {
             return
         }

@@ -5,17 +5,19 @@ import DecreeShardState
 /// A client's transaction that the replicas have refused as too long, and that can't be applied in steps because its answer may be large
 /// (docs/internals/long-commands.md). The leader runs it once, as it does a slow script, and the log gets only its writes and its outcome.
 struct LongTransaction: Sendable {
-    /// The command with its limit on the answer's size.
+    /// The command that carries the transaction. Its limit on the answer's size has been added already.
     let command: SessionCommand
     let transaction: Transaction
-    /// Whether the leader first tries it on the table's thread with the full work limit, which replicas lower in a burst of long commands.
+    /// Whether the leader first tries the transaction on the table's thread, with the full work limit. It may fit, since replicas lower
+    /// that limit during a burst of long commands.
     let getsBudgetedAttempt: Bool
 
     /// Whether the transaction reads or writes all keys. Conditions on all those rows would be too large to log, so the leader's run only
     /// measures its duration, and each replica then applies the transaction itself.
     var usesWholeDatabase: Bool { ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase }
 
-    /// The transaction itself, marked so that each replica applies it whole. Release 0.7.0 lacks that mark, and expects `.fifth` instead.
+    /// The log entry with the original transaction, flagged so that no replica refuses it as too long. Release 0.7.0 lacks that flag, and
+    /// expects the rules `.fifth` instead.
     var entryWithoutLengthRefusal: [UInt8] {
         SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,
@@ -24,13 +26,14 @@ struct LongTransaction: Sendable {
         ).bytes
     }
 
-    /// Runs the transaction on the view. Nil if the view has failed.
+    /// Runs the transaction on a read-only view of the table, and then closes the view. Nil if a read has failed.
     func result(on view: ScriptTableView) -> ProcedureResult? {
         defer { view.close() }
         return try? result(on: view, keyspace: usesWholeDatabase ? view : nil, view.stateMachine, limit: nil)
     }
 
-    /// Runs the transaction on the table's thread. Nil if it needs the slow-script thread, and `firstError` of `rows` may then say why.
+    /// Runs the transaction on the table's thread, within the work limit. Nil if it has to run on the slow-script thread instead.
+    /// `rows.firstError` may then say why.
     func budgetedResult(on rows: BudgetedRows, _ machine: StateMachine) -> ProcedureResult? {
         guard getsBudgetedAttempt, !usesWholeDatabase, let workMax = command.workMax else { return nil }
         return try? result(on: rows, keyspace: nil, machine, limit: WorkLimit(Int(workMax)))

@@ -12,8 +12,8 @@ final class ProcedureCall: Sendable {
 
     let senderNode: NodeID
     let id: CommandID
-    /// The sender has the answers to all of its session's sequence numbers below this one. This and the next two properties are copied from
-    /// the `SessionCommand`.
+    /// The sending node has the answers to all commands of its session with a lower sequence number. This and the next two properties are
+    /// copied from the `SessionCommand`.
     let firstUnansweredSequence: UInt64
     let previousSequenceInSession: UInt64
     let predecessorToWaitFor: CommandID?
@@ -43,7 +43,7 @@ final class ProcedureCall: Sendable {
         }
     }
 
-    /// The keys whose writers have to wait even during the call's first run on the slow-script thread.
+    /// The keys that the call reserves for its first run on the slow-script thread. Other writes to them wait meanwhile.
     var keysClaimedInFirstRun: ReadWriteSet {
         if case .longTransaction(let long) = body, long.usesWholeDatabase { return .allKeys(isExclusive: true) }
         return ReadWriteSet(declaredKeys, isExclusive: true)
@@ -57,17 +57,17 @@ final class ProcedureCall: Sendable {
         }
     }
 
-    /// Whether a run on `machine` that writes nothing may be answered like a read, without checking its rows again. `machine` must include
-    /// the connection's previous command. A client with key tracking is excluded: its reads are registered only by the log entry, so it
-    /// would miss a change before that.
+    /// Whether a run that writes nothing may be answered like a read, without a later check that its rows are unchanged. That requires that
+    /// `machine` has applied the connection's previous command. It is never so for a client with `CLIENT TRACKING`: only the log entry
+    /// registers its keys, so it would miss a change before that entry.
     func mayBeAnsweredAsRead(from machine: StateMachine) -> Bool {
         if case .procedure(let procedure) = body, procedure.tracker != nil { return false }
         guard readHorizon != nil, let kept = machine.sessions.session(id.session)?.kept else { return false }
         return previousSequenceInSession < firstUnansweredSequence || !kept.isUnapplied(previousSequenceInSession)
     }
 
-    /// The limit on answer sizes under which the call has run. Its log entry gets the same, since under another limit a write can act
-    /// differently: `XREADGROUP` delivers as many entries as fit.
+    /// The limit on the answer's size under which the call has run. The call's log entry must use the same limit, since a write can depend
+    /// on it: `XREADGROUP` delivers as many entries as fit.
     private var answerBytesMax: UInt32? {
         switch body {
         case .procedure: UInt32(Outcome.bytesMax)
@@ -90,8 +90,8 @@ final class ProcedureCall: Sendable {
             rules: EntryRules(level: level.rawValue))
     }
 
-    /// Returns a log command that writes nothing, and answers the client with `reply`. Unlike a refusal outside the log, it also settles
-    /// any retries of the call that are in flight, and lets the session's later commands go on.
+    /// Returns a log command that writes nothing, and answers the client with `reply`. Unlike a refusal outside the log, this also answers
+    /// any retries of the call that are in flight, and does not make the session's later commands fail.
     func makeLogCommand(answering reply: Bytes, at level: FeatureLevel) -> SessionCommand {
         makeLogCommand(Transaction(conditions: [], commands: [], reply: reply), Preconditions(time: 0), .zero, at: level)
     }

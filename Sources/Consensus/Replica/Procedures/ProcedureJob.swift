@@ -24,7 +24,6 @@ final class ProcedureJob: TableJob {
         let featureLevel: FeatureLevel
         /// The proposals below this number have already been passed to the table to be applied.
         let firstUnappliedProposalNumber: UInt64
-        /// Whether the group refuses writes because its disks are full.
         let refusesWritesForFullDisk: Bool
         let loggedOutcomeBytesMax: Int
         /// The commands whose last attempt failed when it was applied, because the rows that it had read had changed, or because the
@@ -34,7 +33,6 @@ final class ProcedureJob: TableJob {
 
     struct Result {
         let logTailState: LogTail.SavedState
-        /// The verdict on each procedure, by its `Proposal.sequenceInLogTail`.
         var verdictsByProposalNumber: [UInt64: ProcedureVerdict] = [:]
         /// The number of the last proposal that the job has processed. The job stops early once its budget of Lua steps is used up.
         var lastProcessedProposalNumber: UInt64 = 0
@@ -51,8 +49,8 @@ final class ProcedureJob: TableJob {
     fileprivate let leaderState: LeaderState
     fileprivate let scriptEngine: any BudgetedProcedurePort
     fileprivate let luaStepBudget: Int
-    /// Carries the state of the `LogTail` to the table's thread, and the whole result back. The value is moved out and in, so that
-    /// copy-on-write never duplicates that state.
+    /// Carries the state of the `LogTail` to the table's thread, and the job's result back. The value is moved and never shared, so that
+    /// copy-on-write does not duplicate that state.
     private let result: Mutex<Result?>
 
     /// `tail` holds the unapplied commands that earlier jobs have seen, and `proposals` are the ones that follow them.
@@ -138,12 +136,13 @@ private struct JobExecution {
                 number: number,
                 isCarriedOut: false)
         }
-        // If the previous command of the session waits for locks, the script has to wait too. It does so here, before it runs, since a
-        // script's log entry can't be deferred as other commands can.
+        // If the session's previous command waits for locks, the script has to wait too, and before it runs. Other commands can wait after
+        // they have entered the log, but a script's entry can't.
         if let predecessor = call.predecessorToWaitFor, logTail.isAwaitingLocks(predecessor) { return .awaitsLockedKeys(ReadWriteSet()) }
         let procedure: Procedure? = if case .procedure(let procedure) = call.body { procedure } else { nil }
-        // Run the procedure on its own thread if its last attempt failed because the rows that it had read were wrong. The forecast of the
-        // unapplied writes might be wrong for it again. A failure that only followed from its predecessor's does not count.
+        // If the last attempt failed because the rows that it had read did not match the table's, use the slow-script thread. Here, the
+        // prediction of unapplied writes might be wrong again. This does not apply if it failed only because the session's previous command
+        // did.
         if procedure != nil, !job.leaderState.commandsFailedByConflict.isEmpty, job.leaderState.commandsFailedByConflict.contains(call.id),
             !job.leaderState.commandsFailedByConflict.contains(
                 CommandID(session: call.id.session, sequence: call.previousSequenceInSession))

@@ -4,10 +4,9 @@ package import DecreeRows
 package import DecreeShardState
 package import DecreeSharding
 
-/// The members that all interfaces to a node's Lua engine share.
+/// What all interfaces to a node's Lua engine have in common.
 package protocol ScriptPort: AnyObject {
     var runHistory: ScriptHistory { get }
-    /// The number of `SCRIPT KILL` calls so far.
     var scriptKillCallCount: Int { get }
 }
 
@@ -16,7 +15,7 @@ extension ScriptPort {
     package var scriptKillCallCount: Int { 0 }
 }
 
-/// The script engine as a shard's leader uses it to run procedures.
+/// The interface through which a shard's leader runs scripts in the Lua engine.
 package protocol ProcedurePort: ScriptPort {
     /// The interface that runs short procedures on the table's thread, within a budget of Lua steps. Nil if all procedures have to go
     /// through `run`, on their own thread.
@@ -88,15 +87,15 @@ package final class ProcedureResult: Sendable {
     /// milliseconds.
     var isSlowToEncode: Bool { (readSet?.rows.count ?? 0) + writtenRows.count + writesAndReply.commands.count > 4096 }
 
-    /// The new rows of the written keys, if the next slow script can read them before they are applied. Nil if it can't: a collection's
-    /// elements are only in the table, and `writtenRows` does not tell what a flush has removed.
+    /// The new rows of the written keys, so that the next slow script can read them before they are applied. Nil if the procedure wrote a
+    /// collection, whose elements are only in the table, or flushed a database, which `writtenRows` does not record.
     var writtenRowsIfAllStrings: [Key: FoundRow?]? {
         guard writesAndReply.isReadOnly || !writtenRows.isEmpty, writtenRows.allSatisfy({ $0.row?.content.kind == nil }) else { return nil }
         return Dictionary(writtenRows.map { ($0.key, $0.row) }) { $1 }
     }
 
-    /// The transaction for the log: the writes, the reply, and the conditions that the rows which were read are unchanged. It is built on
-    /// demand, since that hashes each long value, and a procedure that only reads may need no log entry.
+    /// The transaction for the log: the writes, the reply, and the condition that the rows which were read are unchanged. It is built on
+    /// demand, since building it hashes each long value, and a procedure that only reads may need no log entry.
     package var transactionWithReadChecks: Transaction {
         var expected: [ExpectedRow] = []
         if let (rows, level) = readSet {

@@ -14,8 +14,8 @@ import DecreeShardState
 final class ProcedureScheduler {
     /// Says who holds the `LogTail`, the forecast of what the unapplied commands will write. It passes from one `ProcedureJob` to the next.
     private enum LogTailOwnership {
-        /// There is no forecast: it was wrong, or all its commands have gone to the table. The next job builds a new one from all pending
-        /// proposals.
+        /// There is no `LogTail`: its prediction was wrong, or all its commands have gone to the table. The next job builds a new one from
+        /// all pending proposals.
         case discarded
         /// The running `ProcedureJob` has the `LogTail`, and returns it with its result.
         case lentToJob
@@ -31,8 +31,8 @@ final class ProcedureScheduler {
         }
     }
 
-    /// If the quorum is far away, a job runs only some of the queued procedures, so that their effects replicate while the next ones run.
-    /// It takes at least this many, and at least a quarter of the queue, since each job costs a pass over the queue.
+    /// The fewest procedures in one job if the quorum is far away. A job then runs only a quarter of the queue, so that its results
+    /// replicate while the next job runs. Jobs must not be too small, since each costs a pass over the queue.
     private static let distantQuorumJobSizeMin: Int = 8
 
     private let scriptEngine: any ProcedurePort
@@ -114,9 +114,11 @@ final class ProcedureScheduler {
         guard command.kind == .ordinaryCommand else { return locksWereReleased() }
         guard replica.status.leads != nil, refreshLeaderBallot() else { return }
         let id = CommandID(session: command.session, sequence: command.sequence)
-        // Retry the scripts that wait for locks. The failed command may be a two-phase prepare, whose locks they were expecting.
+        // After any failed command, retry the scripts that wait for locks. It may have been a two-phase prepare that was expected to lock
+        // their keys, and now has not.
         if case .failed = command.outcome { locksWereReleased() }
-        // If the command failed, discard the forecast of unapplied writes, which assumed that it and its session's later commands succeed.
+        // If the command failed, discard the predicted effects of the unapplied commands. They assumed that it and its session's later
+        // commands succeed.
         if failedAttempts.recordOutcome(command.outcome, of: id) { logTail = .discarded }
     }
 

@@ -20,8 +20,8 @@ extension ScriptRead {
             }
             let effects = try rows.run(.procedure(procedure), with: port)?.writesAndReply
 
-            // Two more cases need a log entry. The script may have used an undeclared key with an unapplied write, which another replica
-            // may have shown to a client already. Or it may have seen a row as expired before the log has recorded that time, so that a
+            // A script that wrote nothing still needs a log entry in two cases. It used an undeclared key with an unapplied write, which
+            // another replica may already have shown to a client. Or it saw a row as expired before the log recorded that time, so that a
             // later leader might still find the row.
             usedKeys.subtract(procedure.keys)
             let missesOpenWrite = !usedKeys.isEmpty && horizon.slotToAwait(for: usedKeys) > reached

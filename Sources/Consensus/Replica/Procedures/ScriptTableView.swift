@@ -4,8 +4,8 @@ package import DecreeRows
 package import DecreeShardState
 import Synchronization
 
-/// The fixed state of a shard that one run of a slow script reads on its own thread, while the table goes on. It records what the run has
-/// relied on. Once a call has thrown, the run's result is discarded.
+/// A fixed, read-only view of a shard, which one run of a slow script reads on its own thread while the table keeps applying entries. The
+/// view records what the run has read. Once a call has thrown, the run's result is discarded.
 package final class ScriptTableView: Sendable {
     enum Failure: Error {
         /// A long command or a transaction across shards has locked a key that the script needs.
@@ -13,20 +13,21 @@ package final class ScriptTableView: Sendable {
         /// A transaction across shards has locked a key that the script needs, and is overdue to commit or abort.
         case lockedByUndecidedTransaction
         case keyMovedToOtherShard(Key)
-        /// The leader has closed the view before the script's end.
+        /// The leader closed the view before the script ended.
         case closed
         case unreadable
     }
 
-    /// What the run has relied on so far.
+    /// What the run has read so far, and so what its result depends on.
     struct Usage {
-        /// The keys that the leader had claimed for the run, and all further ones that it has used.
+        /// The keys that the leader had reserved for the run, and all further keys that the run has used.
         var keys: ReadWriteSet
         var preconditions: Preconditions
         var includesUnclaimedKeys = false
         /// Whether the run has seen the writes of an earlier slow script that are not applied yet. Those may still fail.
         var includesUnappliedWrites = false
-        /// Whether a key or field has expired by the script's time, but not yet by the log's. A later entry may still find it.
+        /// Whether the run has seen a key or field as expired before any log entry recorded that time. A later entry may still find it
+        /// unexpired.
         var includesUnloggedExpiry = false
         var failure: Failure?
     }
@@ -41,7 +42,7 @@ package final class ScriptTableView: Sendable {
     /// `rows` is nil once the view is closed.
     private let state: Mutex<(rows: (any RowsView)?, usage: Usage)>
 
-    /// `unappliedRows` are laid over `rows`. A nil row is a deleted key.
+    /// The rows in `unappliedRows` take precedence over those in `rows`. A nil row is a deleted key.
     package init(
         _ rows: any RowsView, _ machine: StateMachine, at time: UInt64, level: FeatureLevel, timeLimit: ScriptTimeLimit,
         claimedKeys: ReadWriteSet = ReadWriteSet(), unappliedRows: [Key: FoundRow?] = [:]
@@ -57,7 +58,8 @@ package final class ScriptTableView: Sendable {
 
     var usage: Usage { state.withLock { $0.usage } }
 
-    /// The conditions under which the unapplied writes in this view have taken effect. Sorted, so that a simulation can be repeated.
+    /// The view's `unappliedRows` as preconditions for a log entry. They hold only if those writes have taken effect. Sorted by key, so
+    /// that simulations are deterministic.
     var unappliedRowsAsExpected: [ExpectedRow] {
         unappliedRows.sorted { $0.key.precedes($1.key) }.map {
             ExpectedRow(key: $0.key, content: $0.value?.content, expiresAt: $0.value?.expiresAt)
@@ -109,7 +111,7 @@ package final class ScriptTableView: Sendable {
         return try names.filter { try !hasExpiryPassed(rows.state(of: database.stored($0))?.expiresAt, at: time) }
     }
 
-    /// Reads arbitrary rows without recording them as conditions. Use it only for a run whose writes are not logged.
+    /// Gives `body` access to all rows, without recording which ones it reads. Use it only for a run whose writes are not logged.
     func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
         try read { rows, usage in
             if usage.preconditions.keySet == nil { try claimAllKeys(of: rows, &usage) }

@@ -13,8 +13,8 @@ package final class ScriptTimeLimit: Sendable {
         var elementReadCount: UInt64 = 0
         var totalCollectionCardinality: UInt64 = 0
 
-        /// The number of keys and elements that raise the limit. A script fetches each key once, but can read an element again and again,
-        /// so elements count only up to the size of their collections.
+        /// How many stored keys and elements the script has read, each of which extends its time limit. A script fetches each key once, but
+        /// can read an element again and again, so elements count only up to the size of their collections.
         var storedRowCount: Int64 { Int64(keyHitCount + min(elementReadCount, totalCollectionCardinality)) }
     }
 
@@ -22,8 +22,8 @@ package final class ScriptTimeLimit: Sendable {
     private static let extraTimePerRow = TimeSpan(nanoseconds: 250_000)
 
     private let initial: TimeSpan
-    /// A script that reads more keys than this falls back to the initial limit. To apply its log entry, the table checks each of those
-    /// keys for changes, and serves nobody else meanwhile. That takes about 4 µs for a key, and has to end well within a request timeout.
+    /// A script that reads more keys than this loses its extra time. To apply the script's log entry, the table checks each of those keys
+    /// for changes, and serves nobody else meanwhile. That takes about 4 µs for a key, and has to end well within a request timeout.
     private let keyReadsMax: Int64
     private let state: Mutex<State>
 

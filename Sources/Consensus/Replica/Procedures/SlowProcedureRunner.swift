@@ -12,7 +12,8 @@ final class SlowProcedureRunner {
 
     private final class Run {
         enum Phase {
-            /// The view opens once the table has been given this proposal, and every entry that the call has to see.
+            /// The run waits to open its view until the table has been given the proposal `last`, and every other entry that the call has
+            /// to see.
             case awaitingEarlierWrites(last: ProposalSummary?)
             case openingView
             case readingView(ScriptTableView)
@@ -22,17 +23,19 @@ final class SlowProcedureRunner {
         let call: ProcedureCall
         let timeLimit: ScriptTimeLimit
         var phase: Phase
-        /// When the run got the thread, and later when its view was opened.
+        /// When the run got the script thread. It is reset when the run's view of the table opens.
         var startedAt: Instant
         /// The correction from `DECREE RESETCLOCK` that was in force when the script read the time. It is saved, since another reset may
         /// change it during the run.
         var clockResetOffset: ClockOffset = .zero
-        /// The feature level of the view. The log entry gets its rules, since the writes may act differently under later ones.
+        /// The feature level under which the script ran. Its log entry must use the same, since its writes may act differently under a
+        /// later one.
         var level: FeatureLevel = .floor
         /// The engine's count of `SCRIPT KILL` calls when the run got the thread. Only a later call kills this run, and not one that came
         /// while the script was queued.
         var scriptKillCallsAtStart: Int = 0
-        /// Whether the view could serve a linearizable read of the call's connection. A result without writes then needs no conditions.
+        /// Whether the run's view is fresh enough for a linearizable read by the calling connection. If so, a result without writes needs
+        /// no later check that its rows are unchanged.
         var isViewLinearizable: Bool = false
 
         init(_ waiter: Waiter, _ call: ProcedureCall, _ timeLimit: ScriptTimeLimit, after writer: ProposalSummary?, at now: Instant) {
@@ -56,8 +59,9 @@ final class SlowProcedureRunner {
     private let procedureTimeout: TimeSpan
     /// The run that occupies the script thread. It stays set until the thread is free, even if the script has been answered already.
     private var currentRun: Run?
-    /// When a script last finished, or was seen to use the time that its data had added to its limit. The timeouts of waiting scripts count
-    /// from here. A script that was interrupted at its limit is no progress: otherwise no script in a queue of endless ones would time out.
+    /// When a script last finished, or was last seen running in the extra time that it had earned by reading rows. The timeouts of waiting
+    /// scripts count from here. A script that is interrupted at its limit does not count: otherwise a queue of endless scripts would never
+    /// time out.
     private var lastProgressAt: Instant = .zero
     var onRunFinished: () -> Void = {}
     /// Called when a slow script's log entry has been queued ahead of other scripts. The order of unapplied commands that `LogTail` has
@@ -113,7 +117,8 @@ final class SlowProcedureRunner {
         let elapsed = now - run.startedAt
         let limit = run.timeLimit.current
         if elapsed >= procedureTimeout / 2, elapsed < limit { lastProgressAt = now }
-        // The engine stops a script at its limit by itself. Answer here only some time later, in case its thread hangs.
+        // The Lua engine stops a script at its time limit by itself. This is a fallback in case its thread hangs, so it waits a little
+        // longer.
         guard elapsed >= limit + procedureTimeout / 10 else { return }
         answerWithError(run.waiter, "ERR the script has run for longer than its limit: nothing was written", or: .tooMuchWork)
     }
@@ -131,11 +136,11 @@ final class SlowProcedureRunner {
     }
 
     private func makeTimeLimit(for call: ProcedureCall, claiming keys: ReadWriteSet) -> ScriptTimeLimit {
-        // A transaction has no loops, so it needs no low limit to catch an endless one.
+        // A transaction can't loop forever, so it gets a more generous time limit than a script.
         if case .longTransaction = call.body, !keys.usesWholeDatabase {
             return ScriptTimeLimit(initial: procedureTimeout * 4, growthMax: .zero)
         }
-        // The limit stays low for a run that holds up all writes of the shard.
+        // A run that uses the whole database holds up all writes of the shard, so its time limit must not grow.
         return ScriptTimeLimit(initial: procedureTimeout / 2, growthMax: keys.usesWholeDatabase ? .zero : procedureTimeout / 2 * 7)
     }
 
@@ -173,7 +178,8 @@ final class SlowProcedureRunner {
             answerWithError(run.waiter, Self.tableUnreadableError)
             return releaseScriptThread()
         }
-        // If a key is locked, wait now, since the script would fail on reaching it. If the lock is overdue, let the script run and fail.
+        // If a key is locked, wait now, since the script would fail on reaching it. But if the locking transaction is overdue to commit or
+        // abort, let the script run and fail.
         let keys = run.waiter.summary.readWriteSet
         if !machine.deferred.isIdle, !keys.usesWholeDatabase, machine.deferred.overlaps(keys), !machine.deferred.parts.hasStalledLock(keys)
         {
@@ -242,13 +248,15 @@ final class SlowProcedureRunner {
                 || !replica.limits.mayLogOutcome(
                     byteCount: effects.reply?.count ?? 0, areReplicasNearby: replica.areAllFollowersNearby)
         {
-            // Let each replica apply the transaction only if this run was short, since other clients would time out while they do.
+            // The outcome can't go into the log, so each replica has to run the transaction itself. Allow that only if this run was short,
+            // since other clients would time out meanwhile.
             if lastProgressAt - run.startedAt < procedureTimeout / 2 { return proposeOriginalTransaction(long, of: run) }
             answerWithError(run.waiter, CommandFailure.tooMuchWork.errorText, or: .tooMuchWork)
             return releaseScriptThread()
         }
         if effects.isReadOnly, run.isViewLinearizable, !usage.includesUnappliedWrites, !usage.includesUnloggedExpiry {
-            // The run has taken effect when its view was opened, as a read does. So later changes of its keys don't matter.
+            // Like any read, this run counts as having happened when its view was opened. So its entry need not check that the keys are
+            // unchanged.
             let reply = Transaction(conditions: [], commands: [], reply: effects.reply)
             propose(reply, of: run, Preconditions(time: usage.preconditions.time), written: [:])
             return releaseScriptThread()
@@ -259,7 +267,8 @@ final class SlowProcedureRunner {
         releaseScriptThread()
     }
 
-    /// Proposes the transaction itself instead of its effects. The next slow run starts only once it is applied, so others get a turn.
+    /// Proposes the original transaction instead of its effects. The next slow run starts only after this entry is applied, so that other
+    /// commands get a turn.
     private func proposeOriginalTransaction(_ long: LongTransaction, of run: Run) {
         lastProgressAt = replica.timing.now
         var entry = long.entryWithoutLengthRefusal
@@ -305,7 +314,8 @@ final class SlowProcedureRunner {
         answerWithError(waiter, replica.errorText(of: refusal), or: refusal == .diskFull ? nil : .conflict)
     }
 
-    /// A script gets `error` as its reply. A long transaction gets `failure` as its outcome instead, where nil stands for a full disk.
+    /// Ends a waiting procedure with an error. A script replies with the text `error`. A long transaction fails with `failure` instead, or
+    /// with the error for a full disk if that is nil.
     private func answerWithError(_ waiter: Waiter, _ error: String, or failure: CommandFailure? = .conflict) {
         guard let call = waiter.proposal.procedureToRun else { return }
         let reply: Bytes =

@@ -23,7 +23,7 @@ final class StagedTable: Rows {
     var time: UInt64 = 0
     var luaStepsLeft: Int = 0
 
-    // What reads and writes cost a script's budget. A Lua step is about one Lua instruction.
+    // The costs of reads and writes, in Lua steps of a script's budget. A step is about one Lua instruction.
     private static let rowCostInLuaSteps: Int = 100
     private static let elementCostInLuaSteps: Int = 30
     private static let bytesPerLuaStep: Int = 32
@@ -115,8 +115,8 @@ final class StagedTable: Rows {
         return found
     }
 
-    // These four ignore the overlay, which is safe because no write in it depends on them: a command that lists keys changes none, and a
-    // flush is never run in advance.
+    // The next four members ignore the overlay. That is safe because no staged write depends on them: a command that lists keys changes
+    // none, and a flush is never run in advance.
     func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: Key)] { [] }
     var count: UInt64 { appliedRows.count }
     var others: OtherDatabaseKeyCounts { appliedRows.others }
@@ -140,8 +140,8 @@ final class StagedTable: Rows {
         if collection.id == nextCollectionID { overlay.nextCollectionID += 1 }
         let expiresAt = try expiryTime(expiry, of: key)
         var stored = collection
-        // If a hash has fields that expire, its stored row also encodes the key's own expiry. Encode it so here, since a script's log entry
-        // compares the row that it saw with the stored one.
+        // In the table, the row of a hash with expiring fields also encodes the key's own expiry. Encode the staged row in the same way,
+        // since a script's log entry compares the row that the script saw with the stored one.
         if collection.kind == .hash, !collection.details.isEmpty {
             stored = Collection(kind: .hash, bytes: RowContent.collection(collection).row(expiresAt: expiresAt).value.bytes) ?? collection
         }
@@ -177,8 +177,8 @@ final class StagedTable: Rows {
 
     func removeElements(of collection: Collection) { overlay.elementsByCollectionID[collection.id] = nil }
 
-    // These four are required by `Rows`, and do nothing here. `LogTail` sets `time` directly. Only flushes and key transfers call the other
-    // three, and those are never run in advance.
+    // `Rows` requires the next four methods, but they do nothing here. `LogTail` sets `time` directly. Only flushes and key transfers call
+    // the other three, and those are never run in advance.
     func advance(to time: UInt64) {}
     func clearTime() {}
     func removeAll() {}

@@ -50,7 +50,7 @@ struct TransactionRows: ReadableRows {
     }
 
     var time: UInt64 { source.time }
-    /// Unused, since the overlay that takes the transaction's writes assigns the IDs of new collections itself.
+    /// Unused: the transaction's writes go to an in-memory overlay, which assigns the IDs of new collections itself.
     var nextCollectionID: UInt64 { 0 }
 
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {

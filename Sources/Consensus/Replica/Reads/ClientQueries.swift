@@ -50,7 +50,8 @@ final class ClientQueries {
         case .read(let stop as StopAwaiting):
             blockedClients?.removeClient(origin, stop)
             messageTransport.send(.answer(token: token, .done), to: origin)
-        // Report the feature level to another node only once it is at least `.floor`: release 0.7.0 fails its commands at a lower one.
+        // Report the feature level to another node only once it is at least `.floor`. At a lower level, a node of release 0.7.0 would fail
+        // its clients' commands.
         case .modifiedSlots
         where query == .featureLevel && replica.status.leads != nil && (replica.status.level >= .floor || origin == ownNodeID):
             messageTransport.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)

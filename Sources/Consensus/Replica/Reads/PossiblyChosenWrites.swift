@@ -12,12 +12,12 @@ package final class PossiblyChosenWrites: Sendable {
     private static let decodableEntryBytesMax: Int = 256 << 10
 
     private struct State {
-        /// Entries are decoded only once a read needs them.
+        /// The entries whose keys are not indexed yet. They are decoded only once a read needs them.
         var undecodedEntries: Deque<SlottedEntry> = []
         var decodedEntries: Deque<(slot: Slot, keys: KeySet)> = []
         var lastWriteSlotByKey: [Key: Slot] = [:]
-        /// Every read has to wait for this slot, whatever its keys: the slot is chosen and no longer indexed here, or its entry may write
-        /// any key.
+        /// The slot that every read has to wait for, whatever its keys: the last one that is chosen, and so no longer indexed here, or the
+        /// last one whose entry may write any key.
         var slotNeededByAllReads: Slot = .none
 
         mutating func decodePendingEntries() {

@@ -16,10 +16,10 @@ struct Read {
     var ballotAtArrival: Ballot?
     /// The read starts only once the log up to this slot has been passed to the table to be applied.
     var slotToAwait: Slot = .none
-    /// A lower bound for the time that this read compares expiry times with, in Unix milliseconds. Another replica may already have told a
-    /// client of keys that had expired by then.
+    /// A lower bound on the time against which this read checks TTLs, in Unix milliseconds. Another replica may already have told a client
+    /// that keys had expired by then.
     var earliestReadTimeMilliseconds: UInt64 = 0
-    /// The time that this read compares expiry times with. Nil to use the time at which the read is sent to the table.
+    /// The time against which this read checks TTLs. Nil to use the time at which the read is sent to the table.
     var pinnedReadTime: ReadTime?
     /// Whether the read waits at this replica if its keys are locked, as the node's internal reads do. Any other read fails with `locked`,
     /// and its sender takes over and sends it again through the log.
@@ -33,7 +33,6 @@ struct QueryID: Hashable {
     let requestToken: UInt64
 }
 
-/// The receiver of a read's answer.
 enum ReadRequester {
     /// A client of some node, perhaps of this one. Its read is linearizable.
     case client(QueryID)

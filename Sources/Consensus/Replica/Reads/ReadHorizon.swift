@@ -12,7 +12,7 @@ struct ReadHorizon: Sendable {
     /// earlier time, since a client may have been told that a key had expired by then.
     private(set) var latestEntryTimeMilliseconds: UInt64 = 0
     private var leaderBallot: Ballot?
-    /// The entries after `chosenUpTo`, up to `lastPossiblyChosenSlot`. Nil while there are none.
+    /// The entries after `chosenUpTo` and up to `lastPossiblyChosenSlot`, indexed by the keys that they write. Nil while there are none.
     private var possiblyChosenWrites: PossiblyChosenWrites?
 
     init(chosenUpTo: Slot = .none) {
@@ -20,8 +20,8 @@ struct ReadHorizon: Sendable {
         lastPossiblyChosenSlot = chosenUpTo
     }
 
-    /// Brings this value up to date with `status`. The replica calls this after each input to its Paxos state, so that no new read waits
-    /// for too early a slot. A copy made before the update stays valid for the reads that had arrived by then.
+    /// Brings the horizon up to date with `status`. The replica calls this after each Paxos input, so that a new read never misses a slot
+    /// that may be chosen. An earlier copy of this value stays valid for the reads that had arrived when it was made.
     mutating func update(_ status: GroupStatus, entriesAfter: (Slot) -> [SlottedEntry]) {
         guard status.horizon > status.chosenUpTo, status.readBallot != nil else { return self = ReadHorizon(chosenUpTo: status.chosenUpTo) }
         if leaderBallot != status.readBallot {

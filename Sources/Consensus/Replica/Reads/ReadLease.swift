@@ -34,7 +34,6 @@ package final class ReadLease: Sendable {
 
     init(_ leases: SharedLeases) { self.sharedLeases = leases }
 
-    /// When a client has last read under this lease.
     var lastUsedAt: Instant { state.withLock { $0.lastUsedAt } }
 
     /// Replaces the lease's terms. Nil ends the lease.

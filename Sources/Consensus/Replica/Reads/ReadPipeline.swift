@@ -9,7 +9,7 @@ import DequeModule
 final class ReadPipeline {
     struct ID: Hashable {
         let node: NodeID
-        /// The client's connection. Reads that name none share one pipeline.
+        /// The client's connection. All of a node's reads without a connection share one pipeline.
         let connection: UInt64?
     }
 
@@ -34,19 +34,20 @@ final class ReadPipeline {
     private var firstSequenceNumber = 0
     private var startedReadCount = 0
     private var isPaused = false
-    /// Whether the reads may have waited here for so long that they have to be checked for timeouts.
+    /// Whether the pipeline has had a long-running read. The reads behind it may have waited for long, and have to be checked for timeouts.
     private(set) var hasHadLongRead = false
     /// How many reads may be started and unanswered. It falls to 1 after a long read, since the next ones are probably long too, and the
     /// table would try each of them in vain. Each short read raises it again.
     private var windowSize = ReadPipeline.windowSizeMax
 
     private static let windowSizeMax = 256
-    /// Beyond this many started reads, only a `GET` may start. Any other read can occupy the table for milliseconds.
+    /// Once this many reads are started, only a `GET` may start. Any other read can occupy the table for milliseconds.
     private static let expensiveReadsInFlightMax = 16
 
     init(id: ID?) { self.id = id }
 
-    /// The next read that may go to the table. The table serves all connections' reads in one queue, so each gets only a few places there.
+    /// The next read that may go to the table, if any. The table serves all connections from one queue, so each connection may have only a
+    /// limited number of reads there.
     var nextToStart: Read? {
         guard !isPaused, startedReadCount < reads.count, startedReadCount < windowSize else { return nil }
         let next = reads[startedReadCount]
@@ -71,15 +72,15 @@ final class ReadPipeline {
         return reads.removeFirst()
     }
 
-    /// Pauses the pipeline, because its first read has to be repeated. Drops the results of all started reads, also those that are yet to
-    /// come, since they would show an older state than the repeated read before them.
+    /// Pauses the pipeline, because its first read has to be repeated. The results of all started reads are dropped, including those that
+    /// have not arrived yet. They could show an older state than the repeated read, which precedes them.
     func pause() {
         for index in 0..<startedReadCount { reads[index].result = nil }
         firstSequenceNumber += exchange(&startedReadCount, with: 0)
         isPaused = true
     }
 
-    /// Resumes the pipeline after its first read has been answered on a view.
+    /// Resumes the pipeline after its first read, a long-running one, has been answered on another thread.
     func resumeAfterLongRead() {
         invariant(isPaused && startedReadCount == 1, "a long read runs alone")
         windowSize = 0

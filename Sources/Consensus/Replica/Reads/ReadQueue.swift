@@ -16,14 +16,14 @@ struct ReadQueue {
     /// The IDs of the clients' reads in all pipelines.
     private var clientQueryIDs: Set<QueryID> = []
     private var pipelinedReadCount = 0
-    /// The pipelines whose next read waits until the log up to the slot `requiredSlot` has been passed to the table, ascending by that slot.
+    /// The pipelines whose next read waits until the table has been given the entries up to `requiredSlot`, ascending by that slot.
     private var pipelinesAwaitingSlot: Deque<(requiredSlot: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
     /// The started reads, in the order in which the table answers. The last ones have not been sent to it yet: their queries are in
     /// `queriesForNextBatch`.
     private var startedReads: Deque<ReadPipeline.StartedRead> = []
     private(set) var queriesForNextBatch: [Query] = []
-    /// A lower bound for the time that the next batch compares expiry times with, in Unix milliseconds: the highest bound of its
-    /// linearizable reads. Nil if it has none.
+    /// A lower bound on the time against which the next batch checks TTLs, in Unix milliseconds. It is the highest such bound among the
+    /// batch's linearizable reads. Nil if there are none.
     private(set) var earliestReadTimeOfBatch: UInt64?
     /// When the table last answered a read, or was sent one while it was idle.
     private var lastTableProgressAt: Instant = .zero

@@ -40,7 +40,7 @@ final class ReplicaReads {
         }
     }
 
-    /// `outcome` is nil if the table was too busy for the read.
+    /// Handles the result of a long-running read. `outcome` is nil if the table was too busy to run it.
     func tableAnsweredLongRead(_ outcome: Outcome?) {
         withLeaseAndTimeoutChecks { finishLongRead(outcome.map { .outcome($0) } ?? .refusal(.busy)) }
     }
@@ -49,7 +49,8 @@ final class ReplicaReads {
         queue.hasReadsAwaitingSlot || !queue.queriesForNextBatch.isEmpty || !queue.pipelinesAwaitingLocks.isEmpty
     }
 
-    /// Retries the reads that wait for an entry which may never come, because this replica has stopped leading or has grown stale.
+    /// Retries the reads that wait for a key's expiry or for locks, if the log entry that would end their wait may never come: this replica
+    /// has stopped leading, or has grown stale.
     func retryReadsThatMayWaitForever() {
         if replica.status.leads == nil { retryReadsAwaitingExpiryEntry() }
         guard !queue.pipelinesAwaitingLocks.isEmpty else { return }
@@ -57,7 +58,7 @@ final class ReplicaReads {
         if !replica.isWithinStalenessBound { retryReadsOfLockedKeys() }
     }
 
-    /// Starts the reads whose slot the table has been given, and refuses those whose ballot has ended.
+    /// Starts the waiting reads whose required entries the table has now been given. Refuses those that arrived under an earlier ballot.
     func advanceReadyPipelines() {
         while let pipeline = queue.takeReadyPipeline(queuedForApplyUpTo: replica.givenToTableUpTo, under: replica.status.readBallot) {
             advanceReadPipeline(pipeline)
@@ -85,9 +86,9 @@ final class ReplicaReads {
         enqueueRead(read, to: pipeline)
     }
 
-    /// Whether the query is a later page of a `SCAN`, and need not wait for slots that are not chosen yet. A `SCAN` only has to show the
-    /// writes from before its first page. This leader's table has those, unless a follower with a read lease served the first page, since
-    /// that follower may have been ahead.
+    /// Whether the query is a later page of a `SCAN` that need not wait for slots which are not chosen yet. A `SCAN` only has to show the
+    /// writes from before its first page, and this leader's table has those. That is not certain with read leases: a follower that was
+    /// ahead of the leader may have served the first page.
     private func isScanContinuationOnSameTable(_ query: Query) -> Bool {
         if case .scan(after: 1..., _, _, _, _) = query { !replica.isReadLeaseHolder && !replica.mayHaveGrantedReadLeases } else { false }
     }
@@ -143,7 +144,7 @@ final class ReplicaReads {
         repeat { deliverFinishedReads(of: pipeline) } while startReads(of: pipeline)
     }
 
-    /// Starts the reads whose required slot the table has been given. Returns whether it has refused one instead.
+    /// Starts the pipeline's reads whose required entries the table has been given. Returns whether it has refused any read.
     private func startReads(of pipeline: ReadPipeline) -> Bool {
         var hasRefused = false
         while let read = pipeline.nextToStart {
@@ -219,7 +220,8 @@ final class ReplicaReads {
         queue.sendBatch(to: table, at: expiryClock(at: now, atLeast: queue.earliestReadTimeOfBatch), now: now)
     }
 
-    /// The time as of which keys expire for reads that go to the table now. `earliest` is nil if none of them is linearizable.
+    /// The time against which the reads that go to the table now check TTLs. `earliest` is a lower bound, and nil if no read is
+    /// linearizable.
     private func expiryClock(at now: Instant, atLeast earliest: UInt64?) -> ReadTime {
         let time = max(expiry.groupClockTime(at: now) ?? 0, earliest ?? 0)
         guard time > 0 else { return ReadTime() }
@@ -280,14 +282,14 @@ final class ReplicaReads {
 
     // MARK: Retries and long reads
 
-    /// Retries the reads that have waited for a key's expiry to reach the log. Each one expires keys as of its own arrival, and not as of
-    /// now. Otherwise a pipeline would wait again for each key that has expired meanwhile.
+    /// Retries the reads that have waited for a key's expiry to reach the log. Each checks TTLs against its arrival time, and not the
+    /// current time. Otherwise a pipeline would wait again for each key that has expired meanwhile.
     func retryReadsAwaitingExpiryEntry() {
         resumeReadPipelines(exchange(&queue.pipelinesAwaitingExpiryInLog, with: []), at: expiryClockAtArrival)
     }
 
-    /// Retries the reads that have found their keys locked, since the locks may have ended. These reads may be stale, so they wait only for
-    /// long commands that have begun, and not for commands that are still queued.
+    /// Retries the reads that have found their keys locked, since the locks may have ended. These reads need not be linearizable, so they
+    /// wait only for long commands that are running, and not for queued ones.
     func retryReadsOfLockedKeys() {
         resumeReadPipelines(exchange(&queue.pipelinesAwaitingLocks, with: [])) { _ in
             ReadTime(groupClockMilliseconds: expiry.groupClockTime ?? 0, deferredCommandsToAwait: .runningWriters)
@@ -299,8 +301,8 @@ final class ReplicaReads {
         advanceReadPipeline(startedRead.pipeline)
     }
 
-    /// Runs `body`, which records the results of reads, with an up-to-date lease. Afterwards it asks a quorum to confirm leadership if one
-    /// of those reads needs that, and drops the reads that are about to time out.
+    /// Refreshes the lease, and runs `body`, which records the results of reads. Afterwards, asks a quorum to confirm leadership if one of
+    /// those reads needs that, and drops the reads that are about to time out.
     private func withLeaseAndTimeoutChecks(_ body: () -> Void) {
         replica.refreshLeaseIfQuiescent()
         replica.checkForMachinePause()
@@ -309,7 +311,7 @@ final class ReplicaReads {
         queue.dropOverdueReads(arrivedBefore: timing.now - readWaitMax, at: table)
     }
 
-    /// Gives the thread for long reads to the next pipeline, unless it is in use. Reads that are about to time out are refused instead.
+    /// Starts the next pipeline's long-running read, unless one is running already. Reads that are about to time out are refused instead.
     private func startNextLongRead() {
         while queue.runningLongRead == nil, let pipeline = queue.pipelinesAwaitingLongRead.popFirst() {
             let read = pipeline.reads[0]

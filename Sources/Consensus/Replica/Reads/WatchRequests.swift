@@ -7,7 +7,6 @@ final class WatchRequests {
     /// The keys of each `WATCH` whose read is in flight. If the client's node has sent the request again, there is one list of keys for
     /// each time that it came.
     private var watchedKeysByQuery: [QueryID: [[[UInt8]]]] = [:]
-    /// Carries out a command as if a client of this node had sent it.
     private let execute: (Command, @escaping (ServiceReply) -> Void) -> Void
     private let deliverAnswer: (ReplicaAnswer) -> Void
 
@@ -43,8 +42,8 @@ final class WatchRequests {
         return keys
     }
 
-    /// Reads the versions of locked keys through the log. A plain read might never find the keys free, but in the log it waits only for the
-    /// commands before it.
+    /// Reads the versions of locked keys by sending the query through the log. A direct read might always find the keys locked, but a log
+    /// entry waits only for the commands before it.
     private func readVersionsThroughLog(_ keys: [[UInt8]], for id: QueryID) {
         let read = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: keys))])
         execute(.mutation(.transaction(read))) { [self] reply in

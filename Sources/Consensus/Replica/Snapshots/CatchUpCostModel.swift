@@ -5,11 +5,11 @@ package struct CatchUpCostModel: Hashable {
     /// A peer that lacks fewer bytes of the log than this always gets the log, since making a snapshot is costly for the sender too.
     package static let lagBytesThatJustifySnapshot: UInt64 = 64 << 20
 
-    /// The number and total size of the log entries that were read recently, which give their average size. Both are halved now and then,
-    /// so that old entries weigh less.
+    /// The number of recently read log entries. With `sampledEntryBytes`, it gives their average size. Both are halved now and then, so
+    /// that old entries weigh less.
     private var sampledEntryCount: UInt64 = 0
     private var sampledEntryBytes: UInt64 = 0
-    /// The newest snapshot that has been made. Nil before the first, and after a failed attempt.
+    /// The newest snapshot that has been made. Nil if there is none yet, or if the last attempt to make one failed.
     private var newestSnapshot: SnapshotOffer?
 
     package init() {}

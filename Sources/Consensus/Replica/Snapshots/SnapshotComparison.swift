@@ -5,8 +5,8 @@ package import DecreePaxos
 package struct SnapshotComparison: Hashable {
     /// The time after which replicas that have not answered are asked again.
     package static let hashRequestRetryInterval = TimeSpan.milliseconds(200)
-    /// How long to wait for the other replicas' hashes. After that, a snapshot that none of them contradicts is served unverified. A table
-    /// that is installed from it then has no vote of its own in later comparisons.
+    /// How long to wait for the other replicas' hashes. After that, the snapshot is served unverified, unless a hash contradicts it. A
+    /// table that is installed from an unverified snapshot does not count towards the quorum in later comparisons.
     package static let answerTimeout = TimeSpan.milliseconds(1000)
 
     package enum Verdict: Hashable {
@@ -38,7 +38,7 @@ package struct SnapshotComparison: Hashable {
         _ = tally.add(localSnapshotHash, from: node)
     }
 
-    /// The hashes that the replicas have reported so far, in the form in which an operator is shown a disagreement.
+    /// The hashes that the replicas have reported so far, as a `TableDispute` to show to an operator.
     var disputeReport: TableDispute { TableDispute(slot: localSnapshotHash.slot, tally, isOfRows: true) }
 
     package var deadline: Instant {

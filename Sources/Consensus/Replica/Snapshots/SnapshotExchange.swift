@@ -7,9 +7,9 @@ import DequeModule
 /// describes a snapshot that storage has ready. It is passed on only after its rows have been compared with the other replicas'
 /// (`SnapshotComparison`). Confined to its shard's thread.
 final class SnapshotExchange {
-    /// The limit on the snapshots that backups and operators wait for.
+    /// The most snapshots that backups and operators may be waiting for.
     static let pendingBackupRequestsMax = 8
-    /// The limit on their pending chunk reads. A distant backup needs this many to keep its link busy.
+    /// The most pending chunk reads for backups. A distant backup needs this many to keep its link busy.
     private static let pendingBackupReadsMax = 32
 
     private let replica: Replica
@@ -55,7 +55,7 @@ final class SnapshotExchange {
     }
 
     private var timing: any TimingPort { replica.timing }
-    /// The replicas whose hashes a snapshot is compared with.
+    /// The replicas whose table hashes are used to verify a snapshot.
     private var hashVoters: VoterSet? { replica.votersWithTables }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
@@ -84,7 +84,8 @@ final class SnapshotExchange {
 
     var isFetching: Bool { fetch.requiredSnapshot != nil }
 
-    /// The feature level that a peer has to support to read this node's snapshots. Below level 8 they have the table version of level 7.
+    /// The feature level that a peer has to support to read this node's snapshots. Until the group reaches level 8, snapshots are written
+    /// in the file format of level 7.
     private var levelNeededForSnapshots: FeatureLevel { min(replica.group.settings.supportedLevel, max(.floor, replica.status.level)) }
 
     func startFetch(_ need: SnapshotNeed) { perform(fetch.start(need, others: peers, leader: replica.status.leader, at: timing.now)) }
@@ -120,8 +121,8 @@ final class SnapshotExchange {
     func handleStorageEvent(_ event: StorageEvent) {
         switch event {
         case .snapshotSlotDetermined(let slot):
-            // Ask the replicas now for the hashes of their rows at this slot, since they keep only those of recent slots. A replica holds
-            // on to a hash once it was asked for it, so the later comparison finds it however long the snapshot takes to finish.
+            // Ask the replicas now for their tables' hashes at this slot, since they keep hashes only for recent slots. A replica retains a
+            // hash once it was asked for it, so the comparison can still get it, however long the snapshot takes to make.
             for node in hashVoters?.voters ?? [] { messageTransport.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
         case .snapshotMakingProgressed: perform(serving.snapshotMakingProgressed())
         case .noDiskSpaceForSnapshot(let lacking):
@@ -168,8 +169,7 @@ final class SnapshotExchange {
         let electorate = self.hashVoters
         var decided: [(SnapshotOffer, SnapshotComparison.Verdict, SnapshotRequester)] = []
         for index in comparisons.indices.reversed() {
-            // There are no voters to compare with if a member of a release that reports no hashes has joined meanwhile. The snapshot then
-            // stays unverified.
+            // `electorate` is nil if a member has joined meanwhile whose release reports no hashes. The snapshot then stays unverified.
             switch electorate.map({ comparisons[index].comparison.nextAction($0, at: timing.now) }) ?? .decided(.unverified) {
             case nil: break
             case .requestHashes(let nodes):
@@ -203,7 +203,7 @@ final class SnapshotExchange {
 
     // MARK: Snapshots for backups, and for estimating the cost of a catch-up
 
-    /// Makes a snapshot of the table as it is now; false if too many requests wait.
+    /// Starts to make a snapshot of the table as it is now. Returns false, and does nothing, if too many requests are pending.
     func tryStartMakingSnapshot(completion: @escaping (SnapshotOffer?) -> Void) -> Bool {
         guard snapshotRequesters.count < Self.pendingBackupRequestsMax else { return false }
         snapshotRequesters.append(.localCaller(completion))
@@ -211,7 +211,8 @@ final class SnapshotExchange {
         return true
     }
 
-    /// Reads the snapshot's chunk at `offset`, after a check of the snapshot if `checksForDamage`. False if too many requests wait.
+    /// Starts to read the snapshot's chunk at `offset`. If `checksForDamage` is set, storage first checks the snapshot. Returns false, and
+    /// does nothing, if too many reads are pending.
     func tryStartChunkRead(
         slot: Slot, offset: UInt64, checksForDamage isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void
     ) -> Bool {

@@ -17,7 +17,8 @@ package struct SnapshotFetch: Hashable {
     package static let backoffMin = TimeSpan.milliseconds(200)
     package static let backoffMax = TimeSpan.milliseconds(5000)
 
-    /// After this many rounds without a snapshot, the replica tries to repair its table. That is 3 s if all peers answer.
+    /// Once all peers have been asked this many times without providing a snapshot, the replica tries to repair its own table. That takes 3
+    /// s if all peers answer.
     private static let failedRoundsBeforeTableRepair = 5
 
     package enum Action: Hashable {
@@ -67,9 +68,8 @@ package struct SnapshotFetch: Hashable {
         /// The offset up to which chunks have been passed to storage. `storedUpToOffset` is how far storage has written them.
         var receivedUpToOffset: UInt64 = 0
         var storedUpToOffset: UInt64 = 0
-        /// The offset up to which chunks have been requested.
         var requestedUpToOffset: UInt64 = 0
-        /// The offset of the lost chunk that was last requested again. It keeps each later chunk from causing one more request.
+        /// The offset of the last lost chunk that was requested again. Without it, each later chunk that arrives would repeat that request.
         var lastRetriedChunkOffset: UInt64?
         /// How many times in a row a peer did not have the snapshot, or was silent.
         var consecutivePeerFailures = 0
@@ -154,7 +154,8 @@ package struct SnapshotFetch: Hashable {
         }
     }
 
-    /// Extends the wait for a peer that is still making its snapshot. Asking the next peer, often the leader, would start a needless copy.
+    /// Extends the wait for a peer that is still making its snapshot. Asking the next peer, often the leader, would make that one copy its
+    /// table for nothing.
     package mutating func peerIsMakingSnapshot(_ node: NodeID, at now: Instant) {
         guard case .awaitingFirstChunk = phase, node == currentPeer else { return }
         phase = .awaitingFirstChunk(until: now + Self.firstChunkTimeout)
@@ -212,7 +213,7 @@ package struct SnapshotFetch: Hashable {
     private mutating func acceptChunk(_ chunk: SnapshotChunk, _ transfer: inout Transfer, _ now: Instant) -> [Action] {
         defer { phase = .receiving(transfer) }
         guard chunk.offset <= transfer.receivedUpToOffset else {
-            // A chunk before this one was lost. It is requested again once; the timeout takes care of further losses.
+            // An earlier chunk was lost. Request it again only once, and leave any further loss to the timeout.
             guard transfer.lastRetriedChunkOffset != transfer.receivedUpToOffset else { return [] }
             transfer.lastRetriedChunkOffset = transfer.receivedUpToOffset
             transfer.requestedUpToOffset = transfer.receivedUpToOffset

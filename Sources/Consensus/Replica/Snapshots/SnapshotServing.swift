@@ -12,8 +12,8 @@ package struct SnapshotServing {
     /// How long the log entries that follow a snapshot are kept for the peer that fetches it, counted from that peer's last request.
     package static let logRetentionAfterLastRequest = TimeSpan.milliseconds(30_000)
 
-    /// How many copy steps of 1 MiB pass between two progress reports. A peer waits `SnapshotFetch.firstChunkTimeout` for each, so it turns
-    /// to another replica if the copy is slower than 32 MiB/s.
+    /// The waiting peers get a progress report after this many copy steps of 1 MiB each. A peer waits `SnapshotFetch.firstChunkTimeout` for
+    /// each report, so it turns to another replica if the copy is slower than 32 MiB/s.
     private static let copyStepsPerProgressReport: Int = 64
 
     package enum Action: Hashable {
@@ -44,8 +44,8 @@ package struct SnapshotServing {
 
     package var pendingRequestCount: Int { peersByReadToken.count + requesters.reduce(0) { $0 + $1.requests.count } }
 
-    /// The slot that follows each snapshot which a peer has recently been fetching. The log has to be kept from there, since the peer needs
-    /// it after installing the snapshot.
+    /// For each peer that has recently been fetching a snapshot, the first slot after that snapshot. The log has to be kept from there,
+    /// since the peer needs it after the installation.
     package func retainedLogStarts(at now: Instant) -> [Slot] {
         requesters.filter { $0.snapshotSlot > .none && now < $0.lastRequestAt + Self.logRetentionAfterLastRequest }.map(\.snapshotSlot.next)
     }

@@ -7,12 +7,10 @@ package struct TableHashVotes: Hashable {
     package static let trackedSlotsMax = 64
     /// The shortest time between writing two agreed hashes to the log, since each costs an entry.
     package static let hashProposalIntervalMin = TimeSpan.milliseconds(1000)
-    /// Once the hashes for a slot differ, how long to wait for further ones that may give one of them a quorum.
+    /// Once replicas report different hashes for a slot, how long to wait for further reports that may give one hash a quorum.
     package static let quorumWaitAfterMismatch = TimeSpan.milliseconds(2000)
 
-    /// The hashes that the replicas have reported for each slot, ascending by slot.
     private var votesBySlot: [VotesForSlot] = []
-    /// When a hash that a quorum had agreed on was last written to the log.
     private var lastHashProposedAt: Instant?
     /// Set while the replicas report different hashes, and none has a quorum. Cleared as soon as a quorum agrees on a hash, at any slot.
     package private(set) var hashDispute: TableDispute?
@@ -30,8 +28,8 @@ package struct TableHashVotes: Hashable {
     package struct VoteResult: Hashable {
         /// A hash that a quorum has agreed on. The caller has to write it to the log, so that each replica can check its table against it.
         package var agreedHashToPropose: TableHash?
-        /// The nodes whose hash differs from the quorum's at this slot. Each appears in only one result for the slot, so that it is
-        /// reported once.
+        /// The nodes whose hash differs from the quorum's at this slot. A node is listed only once for each slot, however many votes
+        /// follow.
         package var nodesWithWrongHash: [NodeID] = []
 
         package init(agreedHashToPropose: TableHash? = nil, nodesWithWrongHash: [NodeID] = []) {
@@ -80,7 +78,7 @@ package struct TableHashVotes: Hashable {
     package mutating func tick(at now: Instant) -> TableDispute? {
         guard now >= deadline else { return nil }
         let isKnown = hashDispute != nil
-        // Report the newest slot that differs, because replicas keep their hashes of the last slots only.
+        // Report the newest slot at which the hashes differ, because replicas keep their hashes only for recent slots.
         for index in votesBySlot.indices {
             guard let since = votesBySlot[index].hashesDifferSince, now >= since + Self.quorumWaitAfterMismatch else { continue }
             votesBySlot[index].hashesDifferSince = nil

@@ -9,8 +9,8 @@ package struct TransferWindow: Hashable {
     package private(set) var chunkCount = TransferWindow.chunkCountMin
     /// This transfer's limit for the window, which falls after a lost chunk.
     private var chunkCountMax = TransferWindow.chunkCountMax
-    /// Throughput is being measured over the bytes from `measurementStartOffset` to `measurementEndOffset`. The disk reached the first of
-    /// these offsets at `measurementStartedAt`.
+    /// The offset at which the current throughput measurement starts. The disk reached it at `measurementStartedAt`, and the measurement
+    /// ends at `measurementEndOffset`.
     private var measurementStartOffset: UInt64 = 0
     private var measurementStartedAt: Instant
     private var measurementEndOffset: UInt64 = 0

@@ -6,7 +6,7 @@ import DequeModule
 struct CopyBacklog {
     enum Step {
         case read(Read)
-        /// Stop serving the keys: so little is left that it can be copied while no shard serves them.
+        /// This shard should now stop serving the keys. So little is left to copy that the keys can be unavailable meanwhile.
         case handOverKeys
         /// This shard has stopped serving the keys, and nothing is left to copy.
         case finish
@@ -23,8 +23,8 @@ struct CopyBacklog {
     private enum FirstPassState {
         /// The scan of the table is in progress, and continues after this row ID.
         case scanning(after: UInt64)
-        /// The scan has ended, but it left out the keys that had changed by then. They are the first `changedKeyCount` of `changedKeys`,
-        /// and some of them have never been copied.
+        /// The scan has ended, but it skipped the keys that were already queued as changed. Those are the first `changedKeyCount` of
+        /// `changedKeys`, and some of them have never been copied.
         case scanEnded(changedKeyCount: Int)
         case complete
     }
@@ -37,8 +37,8 @@ struct CopyBacklog {
     /// The keys that the scan has listed, and whose rows have not been read for the receiver yet.
     private var scannedKeysToCopy: Deque<[UInt8]> = []
     private var changedKeys = UniqueQueue<[UInt8]>()
-    /// Whether the last batch of changed keys emptied their queue, and no large collection has been copied from since. This shard stops
-    /// serving the keys only after such a batch, since any unread changed key might be a large collection, which would prolong the outage.
+    /// Whether the last batch of changed keys emptied their queue, and no part of a large collection has been copied since. This shard
+    /// stops serving the keys only then: any changed key that is still unread might be a large collection, which would prolong the outage.
     private var wereChangedKeysDrained: Bool = false
 
     var isInFirstPass: Bool { if case .complete = firstPassState { false } else { true } }
@@ -60,11 +60,11 @@ struct CopyBacklog {
         firstPassState = next == 0 ? .scanEnded(changedKeyCount: changedKeys.count) : .scanning(after: next)
     }
 
-    /// Queues the changed keys and elements within `keys` to be copied again. Reports to `throttle` those that delay the end of the copy,
-    /// so that it can slow the writers down.
+    /// Queues the changed keys and elements within `keys` to be copied again. The changes that delay the end of the copy are also reported
+    /// to `throttle`, which slows the writers down.
     mutating func add(_ changes: KeyChanges, in keys: KeyBounds, _ sizes: TransferBatchSizes, charging throttle: inout WriteThrottle) {
-        // During the first pass over the rows, a change does not count against the writers, unless too many changed keys pile up. Such
-        // changes can't keep that pass from ending. Only writes to the uncopied part of a large collection can, and those always count.
+        // During the first pass over the rows, changes cause no throttling unless too many changed keys pile up, since they can't keep that
+        // pass from ending. Only writes to the uncopied part of a large collection can, so those always count.
         let isThrottled = !isInFirstPass || changedKeys.count > Self.changedKeysHighWaterMark
         for change in changes.changes where keys.contains(change.key) {
             if changedKeys.append(change.key), isThrottled { throttle.recordRowsToCopy(1, perStep: sizes.keysPerStep.itemsPerBatch) }
@@ -83,8 +83,8 @@ struct CopyBacklog {
         }
     }
 
-    /// Chooses the next step, and removes its rows from the backlog. Rows that were never copied come before changed ones, which would
-    /// otherwise starve them. `isStalled` says that delaying the clients' writes has failed to shrink the backlog.
+    /// Chooses the next step of the copy, and removes its rows from the backlog. Rows that were never copied go first, since a stream of
+    /// changes would otherwise starve them. `isStalled` says that delaying the clients' writes has failed to shrink the backlog.
     mutating func takeNextStep(_ sizes: TransferBatchSizes, isStalled: Bool, isHandedOver: Bool) -> Step {
         if changedKeys.count > Self.changedKeysHighWaterMark { return takeChangedKeys(sizes) }
         if !scannedKeysToCopy.isEmpty { return takeScannedKeys(sizes) }

@@ -1,8 +1,8 @@
 import DecreePaxos
 
 /// The last stage of a split or merge has to wait while long commands or transactions have locked the moving keys. This type decides when
-/// the leader then refuses new locks, and when it delays new writes. One long command is no reason to delay writes, but a series of them
-/// might never end.
+/// the leader then refuses new locks, and when it delays new writes. It does not delay writes for a single long command, but does for a
+/// series of them, which might never end.
 struct HandOverLockWait {
     private static let newLockRefusalDuration: TimeSpan = .milliseconds(1000)
 
@@ -25,7 +25,7 @@ struct HandOverLockWait {
         ((now - refusingNewLocksSince).nanoseconds / Self.newLockRefusalDuration.nanoseconds).isMultiple(of: 2)
     }
 
-    /// Restarts the period in which new locks are refused. The refusal has to last until the transactions' earlier locks are released.
-    /// Otherwise new locks would be taken between two periods, and the keys might never be free.
+    /// Restarts the period in which new locks are refused, because transactions still hold earlier ones. If the period ended first, new
+    /// locks would be taken before the next one, and the keys might never be free.
     mutating func restartLockRefusalPeriod(at now: Instant) { refusingNewLocksSince = now }
 }

@@ -9,7 +9,7 @@ final class KeyRangeProposer {
 
     private let configuredRange: KeyRange
     private var configuredBounds: KeyBounds { KeyBounds(configuredRange) }
-    /// Whether the shard comes from a split, so that its keys have to come from another shard.
+    /// Whether the shard was created by a split, so that it has to wait for its keys from another shard.
     private let awaitsKeysFromSplit: Bool
     private var settings: ShardServer.Settings
     private let replica: Replica
@@ -19,7 +19,8 @@ final class KeyRangeProposer {
     /// Returns the connection for sending commands to another shard. It is used to ask the shards that get keys from this one.
     var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var knowsAgreedShardMap = false
-    /// Whether the cluster's map records this node's data directory. If not, the shard's keys may be in one that is not mounted yet.
+    /// Whether the cluster's map records this node's current data directory. If not, the shard's keys may be in another directory that is
+    /// not mounted yet.
     private var isDirectoryClaimed: Bool = false
     private var movedKeysInquiry: MovedKeysInquiry?
     private var leaderBallot: Ballot?
@@ -45,8 +46,8 @@ final class KeyRangeProposer {
         applySettings(settings)
     }
 
-    /// Whether scripts have to wait until this replica has read the shard's key range from the log, which it is about to do. A script that
-    /// used a key from a merge before that would be wrongly remembered as needing several shards.
+    /// Whether scripts have to wait until this replica has read the shard's key range from the log, which it is about to do. Until then, a
+    /// script that used a key from a merge would be wrongly remembered as needing several shards.
     var mustScriptsAwaitKeyRange: Bool { limitsScriptsToPreMergeRange }
 
     /// How long this replica has led a shard whose log has no key range yet; zero if it does not lead. Nil unless the shard began empty,
@@ -108,8 +109,8 @@ final class KeyRangeProposer {
         let now = replica.timing.now
         if movedKeysInquiry?.history != history { movedKeysInquiry = MovedKeysInquiry(of: settings.shard, in: history, at: now) }
         movedKeysInquiry?.askReceiversForProgress(executorOfShard) { [weak self] in self?.retryNowIfAwaitingRange() }
-        // Receivers ignore a transfer whose attempt number is below one that they have seen. Those numbers were log slots of the lost
-        // replicas, so use the wall clock's milliseconds, which exceed any slot.
+        // Use the wall clock's milliseconds as the attempt number. Receivers ignore attempts below one that they have seen, and the lost
+        // replicas numbered theirs by log slot, which is always less.
         guard let departures = movedKeysInquiry?.outgoingTransfers(attemptNumber: replica.timing.wallClockStamp.rawValue, at: now) else {
             return nil
         }
@@ -124,8 +125,8 @@ final class KeyRangeProposer {
             applySettings(settings)
             isCurrentRangeInLog = awaitsKeysFromSplit || !own.isInitialRange || own.keys == configuredBounds && own.stage == .finished
             guard !isCurrentRangeInLog else { return deadline = .distantFuture }
-            // Change the logged range only once all peers are connected. A peer connects only if it has the same configured ranges, and has
-            // checked at its start that none of its stored keys falls outside them.
+            // Change the key range in the log only once all peers are connected. That proves that they agree: a peer connects only if it
+            // has the same configured ranges, and has checked at its start that none of its stored keys falls outside them.
             guard settings.peers.allSatisfy(connectedNodes.contains) else { return retry() }
         }
         if replica.status.leads != nil {

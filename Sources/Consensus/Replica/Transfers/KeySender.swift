@@ -19,9 +19,9 @@ package final class KeySender {
         /// This shard can't stop serving the keys yet, because long commands or transactions have locked some. Changes are still copied
         /// meanwhile.
         case awaitingLockRelease(HandOverLockWait)
-        /// No shard serves the keys, and their last changes are being copied. `time` is this shard's expiry clock, and `slotsUsed` its
-        /// count of log slots, from when it stopped serving them. The receiver continues from both, so that expired keys stay expired, and
-        /// `WATCH` versions never go back.
+        /// No shard serves the keys, and their last changes are being copied. `time` is this shard's expiry clock when it stopped serving
+        /// them, and `slotsUsed` its number of log slots then. The receiver continues from both values, so that expired keys stay expired,
+        /// and `WATCH` versions never go back.
         case handedOver(time: UInt64, slotsUsed: UInt64)
         /// The receiver serves the keys, and this shard deletes its rows of them.
         case deletingMovedRows
@@ -32,8 +32,8 @@ package final class KeySender {
     private static let retryDelayIfTransactionStalled: TimeSpan = .milliseconds(1000)
     /// The most retries of a write of rows that fails at the receiver. After that, the transfer starts over.
     private static let sendRetryLimit: Int = 20
-    /// The lower limit on retries once this shard has stopped serving the keys. No shard serves them then, and starting over lets this one
-    /// serve them again sooner.
+    /// Replaces `sendRetryLimit` once this shard has stopped serving the keys. It is smaller, because no shard serves the keys then, and
+    /// starting over lets this shard serve them again.
     private static let sendRetryLimitWhileKeysUnserved: Int = 2
 
     let receiver: ShardDescription
@@ -51,7 +51,7 @@ package final class KeySender {
     private var attemptPhase: AttemptPhase = .stopped
     /// The number of the current attempt to move the keys: the slot at which this shard's log has recorded its start.
     private var attemptNumber: UInt64 = 0
-    /// How many writes of rows to the receiver have failed in a row.
+    /// How many writes to the receiving shard have failed in a row.
     private var sendRetryCount: Int = 0
     /// The function libraries (`FUNCTION LOAD`) that the current attempt has sent to the receiver.
     private var sentLibraries: [FunctionLibrary]?
@@ -100,7 +100,7 @@ package final class KeySender {
 
     // MARK: Starting, stopping, and events from the replica
 
-    /// Resumes a transfer that this shard's log shows at `stage`.
+    /// Resumes a transfer that has reached `stage` according to this shard's log.
     func resume(_ stage: KeyTransfer.Stage) {
         guard !isRunning else { return }
         self.replicatedStage = stage
@@ -161,7 +161,8 @@ package final class KeySender {
             replicatedStage = reached
             switch reached {
             case .copying, .handingOver:
-                // In a split, read the receiver's feature level later, since a new shard has one only after its first command.
+                // For a merge, read the receiver's feature level first. For a split, read it later: a new shard has one only after its
+                // first command.
                 if endpoints.isMerge { readReceiverLevel { [self] in prepareReceiver() } } else { prepareReceiver() }
             case .handedOver:
                 resetAttempt(to: .deletingMovedRows)
@@ -183,7 +184,7 @@ package final class KeySender {
         writeToReceiver(.prepare(attempt: attemptNumber, movingKeys, keepsSizes: keepsSizes)) { [self] outcome in
             guard outcome != .failed(.locked) else { return scheduleNewAttempt() }
             if outcome == .integer(1) {
-                // The receiver already serves the keys. That is right if the previous attempt had reached its last stage. Otherwise the
+                // The receiver already serves the keys. That is expected if the previous attempt had reached its last stage. Otherwise the
                 // receiver got the keys in another way, such as from a backup, and the move must not overwrite them.
                 guard replicatedStage == .handingOver else { return stopWithPermanentFailure(.shardNotEmpty) }
                 return beginDeletion()
@@ -306,8 +307,8 @@ package final class KeySender {
         guard !endpoints.isScriptWithExtraTimeRunning() else { return wait { $0.runNextCopyStep() } }
         requests.writeToOwnShard(.handOver(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] outcome in
             guard outcome != .failed(.locked) else { return awaitLockRelease() }
-            // Let the delayed writes through after any other outcome. If the keys are locked by a transaction that is overdue to commit or
-            // abort, delaying writes would not end it sooner.
+            // Unless the keys were merely locked, let the delayed writes through. If a transaction that is overdue to commit or abort has
+            // locked them, delaying writes would not end it sooner.
             releaseDelayedClientWrites()
             attemptPhase = .copying
             guard outcome != .failed(.undecided) else { return wait(Self.retryDelayIfTransactionStalled) { $0.runNextCopyStep() } }
@@ -318,8 +319,8 @@ package final class KeySender {
         }
     }
 
-    /// Tries again later to hand the locked keys over, and meanwhile keeps copying their changes. If the wait lasts too long, it delays new
-    /// writes, since one long command after another could keep the keys locked forever.
+    /// Waits a moment before the next attempt to hand over the locked keys, and keeps copying their changes. If the locks last too long, it
+    /// also delays new writes, since one long command after another could keep the keys locked forever.
     private func awaitLockRelease() {
         let current = lockWait ?? HandOverLockWait(since: timing.now)
         attemptPhase = .awaitingLockRelease(current)
@@ -339,7 +340,8 @@ package final class KeySender {
         writeToReceiver(command) { [self] _ in beginDeletion() }
     }
 
-    /// Asks the receiver how many keys it has got, so that this shard's `DBSIZE` can leave out their rows until they are deleted.
+    /// Starts to delete the moved keys' rows. In a split, it first asks the receiver how many keys it has got, so that this shard's
+    /// `DBSIZE` can leave them out until they are deleted.
     private func beginDeletion() {
         replicatedStage = .handedOver
         resetAttempt(to: .deletingMovedRows)

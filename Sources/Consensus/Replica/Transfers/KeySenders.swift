@@ -6,7 +6,7 @@ import DecreeSharding
 
 /// Owns one `KeySender` for each shard that gets keys from this one. They run only while this node leads the shard.
 final class KeySenders {
-    /// What the senders need of their replica.
+    /// The operations of the local replica that the senders need.
     struct ReplicaServices {
         let execute: (Command, _ isLocal: Bool, @escaping (ServiceReply) -> Void) -> Void
         let executorOfShard: (ShardID) -> (any CommandExecutor)?
@@ -73,8 +73,8 @@ final class KeySenders {
 
     func tick() {
         if timing.now >= retryResumingTransfersAt { resumeTransfersFromLog() }
-        // Once one sender has delayed writes for the longest time allowed, end the delays of all. Otherwise a write could wait for several
-        // senders in turn.
+        // Once one sender has delayed client writes for the longest time allowed, end the delays of all senders. Otherwise a write could
+        // wait for several of them in turn.
         if senders.contains(where: \.hasClientWriteDelayExpired) { for sender in senders { sender.endClientWriteDelay() } }
         for sender in senders { sender.tick() }
     }

@@ -3,7 +3,7 @@ package import DecreeShardState
 package import DecreeSharding
 
 extension KeyTransfers {
-    /// Builds the records of splits and merges that `shard` has in its table once all of them are finished.
+    /// Builds the records of key transfers that the table of `shard` would hold once all its splits and merges are finished.
     package init(finished shard: ShardDescription, in history: ShardHistory) {
         func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
             KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)

@@ -10,14 +10,14 @@ struct LargeCollectionCopies {
         var nextSubkeyToCopy: [UInt8]?
         /// An upper bound for the number of elements that the collection had when its copy began.
         let elementCountAtStart: Int
-        /// How many entries of `elementsToRecopy` belong to this collection.
+        /// How many of this collection's elements have changed after they were copied, and wait in `elementsToRecopy`.
         var elementsToRecopyCount: Int = 0
-        /// An upper bound for how many of the collection's initial elements, those from when its copy began, are not copied yet.
+        /// An upper bound on how many of the elements that the collection had when its copy began are still to be copied.
         var uncopiedOriginalElementCount: Int
         /// An estimate of all elements left to copy: `uncopiedOriginalElementCount`, plus those written since in the part not yet copied.
         var uncopiedElementCount: Int
-        /// What the checksums of the unread elements have to add up to. A remainder at the end reveals lost elements. Nil once the
-        /// collection has changed.
+        /// The expected sum of the checksums of the elements that are not read yet. If it is not zero at the end, elements were lost. Nil
+        /// once the collection has changed.
         var unreadElementsChecksum: UInt64?
 
         func hasCopied(_ subkey: [UInt8]) -> Bool { nextSubkeyToCopy.map(subkey.precedes) ?? true }
@@ -25,15 +25,15 @@ struct LargeCollectionCopies {
 
     typealias ElementRangeToCopy = (id: UInt64, key: [UInt8], next: [UInt8], limit: Int)
 
-    /// What a write to an element means for the copy: nothing, more to copy in the part not yet reached, or copying the element again.
+    /// How a write to an element affects the copy: not at all, by adding to the part that is not copied yet, or by needing a second copy.
     enum ElementChangeEffect { case none, notCopiedYet, needsRecopy }
 
     private var progressByCollectionID: [UInt64: Progress] = [:]
     private var collectionIDsByKey: [[UInt8]: UInt64] = [:]
-    /// The IDs of the collections that still have elements to copy from when their copy began. Entries are removed lazily, so some may be
-    /// finished or no longer tracked.
+    /// The IDs of the collections whose original elements, those from before the copy began, are not all copied yet. IDs are removed
+    /// lazily, so some may be finished or no longer tracked.
     private var idsCopyingOriginalElements: Deque<UInt64> = []
-    /// The IDs of the collections of which only the elements are left to copy that clients have added since the copy began.
+    /// The IDs of the collections whose original elements are copied, so that only elements that clients have added since are left.
     private var idsCopyingAddedElements: Deque<UInt64> = []
     private var elementsToRecopy = UniqueQueue<ElementChange>()
 
@@ -56,7 +56,7 @@ struct LargeCollectionCopies {
     mutating func startTracking(_ collection: Collection, key: [UInt8], next: [UInt8], unreadHash: UInt64?) {
         let id = collection.id
         let count = Self.elementRowCountUpperBound(of: collection)
-        // A collection that is tracked already has been renamed, so forget its former key.
+        // If the collection is tracked already, its key has been renamed, so forget the former key.
         if let former = progressByCollectionID[id] { collectionIDsByKey[former.key] = nil }
         progressByCollectionID[id] = Progress(
             key: key, nextSubkeyToCopy: next, elementCountAtStart: count, uncopiedOriginalElementCount: count, uncopiedElementCount: count,
@@ -79,8 +79,9 @@ struct LargeCollectionCopies {
         return known == id
     }
 
-    /// Returns whether any collection still has elements to copy from when its copy began. On the way, it drops finished collections from
-    /// the front of `idsCopyingOriginalElements`, and moves those with only newer elements left to `idsCopyingAddedElements`.
+    /// Returns whether any collection still has original elements to copy, those from before its copy began. As a side effect, it drops
+    /// finished collections from the front of `idsCopyingOriginalElements`, and moves those with only newer elements left to
+    /// `idsCopyingAddedElements`.
     mutating func seekUncopiedOriginalElements() -> Bool {
         while let id = idsCopyingOriginalElements.first {
             if let copied = progressByCollectionID[id], copied.nextSubkeyToCopy != nil {

@@ -5,7 +5,7 @@ package import DecreeRows
 package enum MissingRows: Hashable, Sendable {
     /// These keys had no rows, although a scan had just listed them. That scan covered `count` rows with IDs above `after`.
     case scannedKeysNotFound(Set<Key>, after: UInt64, count: Int)
-    /// The elements of this key's collection do not add up to the hash in its row.
+    /// The checksums of the elements read from this key's collection do not add up to the hash in its row.
     case collectionElements(of: Key)
 }
 

@@ -7,7 +7,7 @@ import DecreeSharding
 /// (docs/internals/moving-keys.md, "A shard that begins empty"). It asks every shard that these keys pass through according to the shard
 /// map, since the first receiver may have been lost too.
 final class MovedKeysInquiry {
-    /// One split or merge that takes keys to `receiver`.
+    /// One split or merge that moves keys to `receiver`.
     private struct SplitOrMerge: Hashable {
         let receiver: ShardID
         /// The shard that is merged into the receiver. Nil for a split.
@@ -44,8 +44,8 @@ final class MovedKeysInquiry {
 
     init(of shard: ShardDescription, in history: ShardHistory, at now: Instant) {
         self.history = history
-        // Wait for answers without a timeout if this shard is merged into another one, and had itself received keys from a split or merge.
-        // It could not serve those keys again anyway, so it loses nothing by waiting to learn whether it had passed all of them on.
+        // If this shard had received keys from another one, and is itself merged away, wait for the answers without a timeout. It could not
+        // serve those keys again anyway, so it loses nothing by waiting to learn whether it had passed them all on.
         let mayBeEmptied = shard.target != nil && (shard.source != nil || history.isTarget(shard))
         answerDeadline = mayBeEmptied ? .distantFuture : now + Self.answerTimeout
         let splits = history.receivers(of: shard) + history.removedReceivers(of: shard)

@@ -20,7 +20,7 @@ final class RowScanLimit {
         if let last = lastRowLookup.lastRowID { return id < last ? id : Self.rowIDBeyondAllRows }
         guard id > 0, !lastRowLookup.isQueryInFlight else { return id }
         lastRowLookup.isQueryInFlight = true
-        // Read no keys, since the answer carries the largest row ID anyway. `Query.keySet` would return it too, but waits for locks.
+        // Send a read of no keys, only to get the largest row ID from its answer. `Query.keySet` returns that too, but waits for locks.
         read(.part(PartRead())) { [lastRowLookup] reply in
             lastRowLookup.lastRowID = reply.outcome.flatMap { PartAnswer($0, to: PartRead()) }?.moment.largestID
             lastRowLookup.isQueryInFlight = false

@@ -4,10 +4,9 @@ package import DecreeShardState
 package struct TransferEndpoints {
     package typealias Completion = (ServiceReply) -> Void
 
-    /// The number of the sender's own shard if it is merged into the receiver. Nil for a split.
+    /// The ID of the sending shard if it is merged into the receiver. Nil for a split.
     private let mergeSourceShardID: UInt32?
     private let executeAtOwnShard: (Mutation, @escaping Completion) -> Void
-    /// Reads this node's own table.
     let readOwnTable: (Query, @escaping Completion) -> Void
     /// Has the table check whether it has lost these rows through damage. If it has, the table reports the damage and stops
     /// (`TablePort.checkForDamage`).

@@ -54,7 +54,7 @@ final class TransferRequests {
 
     func readReceiver(_ query: Query, then: @escaping (Outcome) -> Void) { endpoints.readReceiver(query, completion: replyHandler(then)) }
 
-    /// Unlike `writeToOwnShard`, this passes failures to `onReply` too, and not to `onFailure`.
+    /// Writes to the sender's own shard. Unlike `writeToOwnShard`, it passes failures to `onReply` too, and not to `onFailure`.
     func tryWriteToOwnShard(_ command: TransferCommand, onReply: @escaping TransferEndpoints.Completion) {
         endpoints.writeToOwnShard(command, completion: unlessCancelled(onReply))
     }

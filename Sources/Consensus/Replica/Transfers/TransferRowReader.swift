@@ -22,8 +22,8 @@ final class TransferRowReader {
     private let movingKeys: KeyBounds
     private let requests: TransferRequests
     private let rowScanLimit: RowScanLimit
-    /// The scan's latest page: its cursor, and those of its keys that have been neither read nor changed since. If one of those has no row,
-    /// the table may have lost it.
+    /// The scan's latest page: its cursor, and its keys that have been neither read nor changed since. Each of those must have a row, or
+    /// else the table may have lost it.
     private var latestScanPage: (after: UInt64, keys: Set<Key>) = (0, [])
     /// The rows that the latest read expected and has not found, although no applied command has removed them.
     private var missingRows: [MissingRows] = []
@@ -70,9 +70,9 @@ final class TransferRowReader {
         }
     }
 
-    /// Before the outbox is sent, has the table check whether the rows that were not found are lost through damage. The receiver would take
-    /// a lost row for a deleted one, and the intact replicas would then delete their copies too. The check itself gives no answer, so
-    /// `then` waits for an empty read behind it, which a damaged table never answers.
+    /// Has the table check whether the rows that were not found were lost through damage, before anything is sent. The receiver would treat
+    /// a lost row as deleted, and the intact replicas would then delete their copies too. The check reports no result, so this queues an
+    /// empty read behind it, which a damaged table never answers, and calls `then` after that.
     private func checkMissingRowsForDamage(then: @escaping () -> Void) {
         guard !missingRows.isEmpty else { return then() }
         for rows in exchange(&missingRows, with: []) { requests.endpoints.checkMissingRowsForDamage(rows) }
@@ -137,8 +137,8 @@ final class TransferRowReader {
                 backlog.largeCollections.startTracking(collection, key: key, next: last.subkey + [0], unreadHash: unreadHash)
                 unreadCount += LargeCollectionCopies.elementRowCountUpperBound(of: collection)
             }
-            // Count these new collections against the writers: their unread elements, plus two full batches for the current batch and the
-            // last, partly filled one. With less, a client that replaces one collection again and again could keep the copy busy without
+            // Report these new collections to the write throttle: their unread elements, plus two whole batches for the partly filled first
+            // and last ones. If less were counted, a client that replaces one collection again and again could keep the copy busy without
             // being throttled.
             if !backlog.isInFirstPass, unreadCount > 0 {
                 throttle.recordRowsToCopy(
@@ -182,7 +182,7 @@ final class TransferRowReader {
         let queries: [Command] = parts.map { .query(.elements(of: $0.collection, $0.range, limit: $0.limit)) }
         requests.readOwnTable(.transaction(Transaction(conditions: [], commands: queries))) { [self] outcome in
             guard case .transaction(let outcomes?) = outcome else { return requests.onFailure(.transient) }
-            // Retry if any of the reads has failed. It must not be taken for an empty range.
+            // Retry if any of the reads has failed, since a failed read must not be mistaken for an empty range.
             let found = outcomes.compactMap { [Element]($0) }
             guard found.count == parts.count else { return requests.onFailure(.transient) }
             then(found)

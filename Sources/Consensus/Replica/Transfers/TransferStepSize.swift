@@ -10,15 +10,16 @@ struct TransferStepSize {
     /// The current size of a step, as a multiple of `limits.keyMoveBytesPerEntryMax` and `limits.keyMoveElementsPerReadMax`.
     private var scaleFactor: Int = 1
     private let limits: ShardLimits
-    /// The most by which a write's round trip may exceed the fastest one before writes are made smaller. Only that excess can delay
-    /// heartbeats on the same link, since the fastest round trip is pure network latency.
+    /// How much longer than the fastest round trip a write may take before writes are made smaller. The fastest round trip is pure network
+    /// latency. Only the time beyond it is spent in queues, where it can delay heartbeats on the same link.
     private let toleratedQueueingDelay: TimeSpan
     private var fastestRoundTrip: TimeSpan?
-    /// A write may grow by one base size for each such amount of network latency. At 80 ms, for example, it is four times that size.
+    /// The amount of network latency that allows a write to grow by one base size. At 80 ms, for example, a write may be four times that
+    /// size.
     private static let latencyPerScaleIncrement: TimeSpan = .milliseconds(20)
     private static let scaleFactorMax: Int = 16
-    /// How many writes' round trips are kept. If the fastest of them took little more than the link's bare latency, the receiver applies
-    /// elements quickly, and writes may grow. The fastest counts, since queues and jitter only add time.
+    /// How many recent round trips of writes are kept. If the fastest of them is close to the link's latency, the receiver applies elements
+    /// quickly, and writes may grow. Only the fastest matters, since queues and jitter just add time.
     private static let roundTripSampleCount: Int = 16
     /// The round trips of the latest writes that carried a full batch of elements. Emptied when the size changes.
     private var recentRoundTrips: [TimeSpan] = []
@@ -41,7 +42,7 @@ struct TransferStepSize {
     /// happens after 8, 16, 32, … slow writes in a row, so that a link that is just slow gets few probes.
     var needsLatencyProbe: Bool { consecutiveSlowSteps >= 8 && consecutiveSlowSteps.nonzeroBitCount == 1 }
 
-    /// Adapts the size to a write whose round trip took `time`. `rows` is empty for a write that copies nothing.
+    /// Adapts the step size after a write whose round trip took `time`. `rows` is empty if the write copied nothing.
     mutating func adaptToWrite(_ rows: [TransferredRow], roundTrip time: TimeSpan, clientsWait: Bool) {
         if rows.isEmpty, needsLatencyProbe {
             fastestRoundTrip = lastLatencyProbeRoundTrip ?? fastestRoundTrip
@@ -55,9 +56,8 @@ struct TransferStepSize {
                 time < base + Self.latencyPerScaleIncrement ? (0, nil) : (consecutiveSlowSteps + 1, lastLatencyProbeRoundTrip)
         }
         let isSmallForDistance = Int64(2 * scaleFactor) <= base.nanoseconds / Self.latencyPerScaleIncrement.nanoseconds
-        // Grow only after a write that reached the present size limit, since a smaller one says nothing about whether a larger limit would
-        // delay heartbeats. A write can end at a quarter of the element limit, since its elements are estimated in advance, up to four
-        // times too high.
+        // Grow only after a write that was full, since a smaller one does not show whether larger writes would delay heartbeats. A quarter
+        // of the element limit counts as full: batches are sized by an estimate of their elements, which can be four times too high.
         var count = 0
         for case .elements(_, let elements) in rows { count += elements.count }
         let isFullOfElements = 4 * count >= elementCount

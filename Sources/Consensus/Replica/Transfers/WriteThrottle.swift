@@ -6,8 +6,8 @@ import DecreePaxos
 /// Beyond that, the leader delays their writes until the copy has caught up.
 struct WriteThrottle {
     private static let allowedWritesPerCopiedRow: Double = 0.75
-    /// Writes are delayed only once the rows changed beyond the allowed rate would take more than this many batches to copy. So a short
-    /// burst is not throttled.
+    /// Writes are delayed only once the copy has fallen behind the clients by more than this many batches. So a short burst is not
+    /// throttled.
     private static let throttlingThresholdInSteps: Double = 16
     /// Caps `copyLagInSteps`. Otherwise one huge command could keep writes throttled for an unbounded time.
     private static let copyLagInStepsMax: Double = 96
@@ -15,7 +15,7 @@ struct WriteThrottle {
 
     /// The longest time for which a client's write is delayed.
     private let writeDelayMax: TimeSpan
-    /// How far the copy has fallen behind: the rows that clients have changed beyond their allowed rate, in batches needed to copy them.
+    /// How far the copy has fallen behind: the number of batches needed for the rows that clients have changed beyond their allowed rate.
     private var copyLagInSteps: Double = 0
     /// When the delayed writes have to be let through. Nil while writes are not delayed.
     private(set) var delaysWritesUntil: Instant?
@@ -25,8 +25,8 @@ struct WriteThrottle {
     var delaysWritesUntilLocksEnd: Bool = false
 
     private var hasWriteDelayExpired: Bool = false
-    /// The fewest rows that were left to copy at the end of any delay of writes. `ineffectiveDelayCount` counts the delays in a row that
-    /// have not lowered it.
+    /// The smallest backlog of rows to copy that any period of delayed writes has ended with. `ineffectiveDelayCount` counts how many
+    /// periods in a row have failed to lower it.
     private var smallestBacklogAfterDelay: Int = .max
     private var ineffectiveDelayCount: Int = 0
 
@@ -40,8 +40,8 @@ struct WriteThrottle {
         copyLagInSteps = min(copyLagInSteps + Double(count) / Double(perStep), Self.copyLagInStepsMax)
     }
 
-    /// Starts a step of the copy: deducts the changes that one step allows, and decides whether writes are delayed during it. `backlog`
-    /// counts the changed rows that wait to be copied again, and is nil while some rows have never been copied.
+    /// Starts a step of the copy: reduces the lag by the changes that clients may make during one step, and decides whether to delay
+    /// writes. `backlog` is the number of changed rows that wait to be copied again, and nil while some rows have never been copied.
     mutating func beginCopyStep(backlog: Int?, at now: Instant) {
         if hasWriteDelayExpired, let backlog {
             ineffectiveDelayCount = backlog < smallestBacklogAfterDelay ? 0 : ineffectiveDelayCount + 1

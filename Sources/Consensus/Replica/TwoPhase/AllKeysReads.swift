@@ -21,8 +21,9 @@ final class AllKeysReads {
         self.deliverAnswer = deliverAnswer
     }
 
-    /// Starts a read of all keys. Its answer is used only if no transaction across shards is prepared and undecided by then, and none has
-    /// changed its state meanwhile. A check at the start would not do, since the table may not have applied all chosen entries yet.
+    /// Starts a read of all keys. Its answer is used only if, when it arrives, no transaction across shards awaits its commit or abort, and
+    /// none has changed its state during the read. Checking at the start would not do, since the table may not have applied all chosen
+    /// entries yet.
     func begin(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID?) {
         guard !readsAwaitingCommitOrAbort.contains(where: { $0.id == id }),
             readsInFlight.updateValue((query, transactionChangeCount), forKey: id) == nil

@@ -13,7 +13,7 @@ package struct CrossShardResult: Sendable {
     package let outcome: Outcome
     /// The writes that the command makes. Each changes one key, or is a flush.
     package let writes: [AnyWrite]
-    /// For a batch, the position of each write's command. Otherwise it is empty.
+    /// For a batch of commands, the index of the command that made each of `writes`. Otherwise empty.
     package let positions: [UInt32]
 
     package init(outcome: Outcome, writes: [AnyWrite], positions: [UInt32] = []) {
@@ -23,16 +23,16 @@ package struct CrossShardResult: Sendable {
     }
 }
 
-/// The rows that a command across shards reads on its own thread. Rows from several shards may show a state that never existed, so a result
-/// counts only once the coordinator has checked that they are unchanged. The methods are called on the event loop that has started the
-/// run, one at a time.
+/// Supplies the rows for a command across shards, which runs on its own thread. Rows from several shards may show a state that never
+/// existed, so the result is valid only once the coordinator has checked that they are unchanged. The methods are called one at a time, on
+/// the event loop that started the command.
 package protocol ProcedureRows: AnyObject {
-    /// The feature level, which decides what some commands do.
+    /// The feature level under which the command runs. Some commands behave differently at different levels.
     var featureLevel: UInt16 { get }
     /// Fetches the rows of `keys`. The completion gets nil if the rows can't be read now.
     func fetchRows(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
-    /// Answers a query that is not for the row of a key: for a fetched collection's elements, for a list or count of all keys, for the
-    /// function libraries, or for the versions of watched keys. The completion gets nil if the rows can't be read now.
+    /// Answers any query other than for a key's row: a fetched collection's elements, a list or count of all keys, the function libraries,
+    /// or the versions of watched keys. The completion gets nil if the rows can't be read now.
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
 }
 

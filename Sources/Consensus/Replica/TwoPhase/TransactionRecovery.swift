@@ -20,8 +20,7 @@ final class TransactionRecovery {
     private struct ParticipantRecord {
         var transaction: OpenTransaction
         let enteredStateAt: Instant
-        /// When the leader next tries to end the transaction without its coordinator. The distant future while such an attempt awaits its
-        /// replies.
+        /// When the leader next tries to end the transaction without its coordinator. `distantFuture` while such an attempt is in progress.
         var recoveryDueAt: Instant
         var unansweredShardNames: Set<String> = []
     }
@@ -41,7 +40,6 @@ final class TransactionRecovery {
     var executorOfShard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
     private var participantRecords: [TransactionID: ParticipantRecord] = [:]
     private var transactionsBeingMarkedStalled: Set<TransactionID> = []
-    /// When `tick` next has something to do.
     private(set) var deadline: Instant = .distantFuture
 
     init(ownShardName: String, timing: any TimingPort, procedureTimeout: TimeSpan) {
@@ -75,8 +73,8 @@ final class TransactionRecovery {
             }
     }
 
-    /// Postpones recovery, since the transaction's coordinator has shown that it is alive. For a prepared transaction there is a limit: its
-    /// recovery starts before `commitDecisionTimeout` is over, when commands on its keys begin to fail.
+    /// Postpones recovery, since the transaction's coordinator has shown that it is alive. A prepared transaction is postponed only so far
+    /// that its recovery still starts before `commitDecisionTimeout`, after which commands on its keys fail.
     func postponeRecovery(_ id: TransactionID) {
         guard let part = participantRecords[id], part.transaction.state == .locked || part.transaction.state == .prepared else { return }
         let end: Instant =
@@ -127,8 +125,8 @@ final class TransactionRecovery {
         participantRecords[open.id]?.recoveryDueAt = .distantFuture
         let others = open.participants.map(\.shard).filter { $0 != ownShardName }
         switch open.state {
-        // Release the locks by asking this shard for its own vote, which makes it give up a transaction that it has not prepared. An abort
-        // instead might undo a prepare that has come meanwhile.
+        // To release the locks, ask this shard for its vote: a shard that has not prepared the transaction then gives it up. Sending an
+        // abort instead could undo a prepare that has arrived meanwhile.
         case .locked: sendAndCollectOutcomes(.ask(open.id), for: open, at: [ownShardName]) { _ in }
         case .prepared, .stalled: collectVotes(others, about: open)
         case .committed:

@@ -14,7 +14,7 @@ import DecreeShardState
 /// has read are unchanged. A new leader knows nothing of this queue.
 final class ProposalWaitQueue {
     enum State: Equatable {
-        /// The command waits for this reason, and leaves the queue as soon as the reason is gone.
+        /// The command waits for the given reason, and leaves the queue as soon as that no longer applies.
         case blocked(WaitingCommand.Reason)
         /// The script is too slow for the table's thread, and waits for the slow-script thread. It holds up no writes to its keys until it
         /// runs.
@@ -45,12 +45,12 @@ final class ProposalWaitQueue {
         fileprivate(set) var state: State
         /// Whether the script has exceeded its instruction limit on the table's thread, and so has to run on the thread for slow scripts.
         var needsSlowScriptThread: Bool { slowScriptQueueNumber != 0 }
-        /// Orders the scripts that wait for that thread. A connection's next script gets its number only when the one before it has run, so
-        /// connections take turns.
+        /// The script's position in the order in which scripts get the slow-script thread. A connection's next script gets a number only
+        /// once its previous one has run, so connections take turns.
         fileprivate var slowScriptQueueNumber: UInt64 = 0
         /// Whether the script holds up all writes while it runs, and all entries that would expire keys (`ScriptKeyClaim`).
         fileprivate(set) var isExclusive: Bool = false
-        /// The time limit of the script's latest run on that thread.
+        /// The time limit of the script's latest run on the slow-script thread.
         fileprivate(set) var timeLimit: ScriptTimeLimit?
         /// When the script first found its keys locked.
         fileprivate(set) var firstBlockedByLocksAt: Instant?
@@ -75,7 +75,8 @@ final class ProposalWaitQueue {
         var blocksAllNewLocks: Bool = false
 
         mutating func add(_ waiter: Waiter) {
-            // Skip the running script, whose keys are checked separately. They can be so many that merging would block the event loop.
+            // Skip the running script, whose keys are checked separately. It can have so many that adding them here would block the event
+            // loop.
             guard waiter.state != .scriptIsRunning else { return }
             if waiter.summary.readWriteSet.usesWholeDatabase {
                 blocksAllNewLocks = true
@@ -86,8 +87,8 @@ final class ProposalWaitQueue {
     }
 
     private static let timeoutCheckInterval: TimeSpan = .milliseconds(50)
-    /// How often a node is told that its command still waits. The node sends a command again after a second without news, so this is well
-    /// below that.
+    /// How often the node that sent a command is told that it still waits. A node resends a command after a second without any answer, so
+    /// this is well below a second.
     private static let stillWaitingNoticeInterval: TimeSpan = .milliseconds(400)
 
     private let timing: any TimingPort
@@ -99,8 +100,8 @@ final class ProposalWaitQueue {
     /// The waiters by their IDs. The leader's own commands are missing here, since they have no session and so no ID.
     private var waitersByID: [CommandID: Waiter] = [:]
     private var keysClaimedByScripts = KeysClaimedByScripts()
-    /// The scripts that locked keys have held up, directly or behind other scripts. New locks on such a script's keys have to wait until it
-    /// has run, even if it has left this queue. Otherwise new transactions could lock the keys again ahead of each script of a pipeline.
+    /// The scripts that have had to wait for locked keys, or behind such a script. New locks on their keys wait until they have run, even
+    /// once they have left this queue. Otherwise new transactions could lock the keys again ahead of each script of a pipeline.
     private var scriptsDelayedByLocks: [CommandID: ProposalSummary] = [:]
     private(set) var runningScript: Waiter?
     private var lastSlowScriptQueueNumber: UInt64 = 0
@@ -110,7 +111,6 @@ final class ProposalWaitQueue {
     private var mayHaveReadyWaiters: Bool = false
     private(set) var byteCount: Int = 0
     private(set) var procedureCount: Int = 0
-    /// When the waiting commands are next checked for timeouts (`beginTimeoutCheckIfDue`).
     private(set) var nextTimeoutCheckAt: Instant = .distantFuture
 
     /// Tells whether a transaction already has locks in this shard. Its further requests must not wait for a script, since the script may
@@ -146,8 +146,8 @@ final class ProposalWaitQueue {
             insert(&proposal, .blocked(.earlierCommand))
             return true
         }
-        // This script was about to be retried, but its predecessor has been sent again and now waits. The table's thread has therefore
-        // skipped the script, which has to wait behind that predecessor.
+        // This script was about to be retried. But the session's previous command has been resent and now waits, so the table's thread has
+        // skipped the script. Make it wait behind that command.
         if known.state == .retryingScript, !known.needsSlowScriptThread { setState(.blocked(.earlierCommand), of: known) }
         return true
     }
@@ -164,7 +164,7 @@ final class ProposalWaitQueue {
             lastSlowScriptQueueNumber += 1
             waiter.slowScriptQueueNumber = lastSlowScriptQueueNumber
         }
-        // A script that was already waiting, as for locks, keeps holding up writes to its keys while it waits for the slow-script thread.
+        // A script that was already waiting, such as for locks, keeps its keys reserved while it waits for the slow-script thread.
         setState(known != nil && state == .awaitsSlowScriptThread ? .retryingScript : state, of: waiter)
     }
 
@@ -206,8 +206,8 @@ final class ProposalWaitQueue {
         if !rangesWithPausedWrites.isEmpty, summary.usesWholeDatabase || summary.keysInArguments.contains(where: areWritesPaused) {
             return .keyCopyToOtherShard
         }
-        // A write never passes the running script, whose time is limited: it would only make that script run again. A request for locks
-        // may pass after a timeout, since its transaction holds up other shards.
+        // A write always waits for a running script that uses its keys: the script's time is limited, and the write would only force it to
+        // run again. A request for locks waits only until a timeout, since its transaction holds up other shards.
         if summary.lockRequest == nil, isClaimedByRunningScript(summary.readWriteSet) { return .scriptUsingSameKeys }
         if proposal.procedureToRun == nil, let since = summary.firstWaitBeganAt, timing.now - since >= waitBehindScriptsTimeout {
             return nil
@@ -223,8 +223,8 @@ final class ProposalWaitQueue {
 
     private func areWritesPaused(_ key: Key) -> Bool { rangesWithPausedWrites.contains { $0.contains(key) } }
 
-    /// Checks the entry of a script that ran on the table's thread against the script that is running on the slow-script thread. Returns
-    /// the entry's keys if the two conflict, and nil otherwise.
+    /// Returns the keys of `entry` if they conflict with the script that is running on the slow-script thread, and nil otherwise. `entry`
+    /// holds the effects of another script, which ran on the table's thread.
     func keysConflictingWithRunningScript(of entry: [UInt8]) -> ReadWriteSet? {
         guard let script = runningScript else { return nil }
         let used = ProposalSummary(entry).readWriteSet
@@ -298,7 +298,8 @@ final class ProposalWaitQueue {
         var ready: [Proposal] = []
         while exchange(&mayHaveReadyWaiters, with: false) {
             keysClaimedByScripts = KeysClaimedByScripts()
-            // Collect the scripts' claimed keys anew, oldest first. So a command waits only for older scripts, and for the running one.
+            // Rebuild the set of keys that scripts have reserved, oldest waiter first. So a command waits only for older scripts, and for
+            // the running one.
             var staying: [Waiter] = []
             for waiter in waiters {
                 if case .blocked = waiter.state {
@@ -312,8 +313,7 @@ final class ProposalWaitQueue {
                 if waiter.state.claimsKeys { keysClaimedByScripts.add(waiter) }
                 staying.append(waiter)
             }
-            // Repeat if some commands were released. A command can stand before its session's predecessor in `waiters`, and so be ready
-            // only now.
+            // Repeat if any command was released. The next command of its session may come earlier in `waiters`, and be ready only now.
             mayHaveReadyWaiters = staying.count < waiters.count && !staying.isEmpty
             waiters = staying
         }

@@ -73,9 +73,9 @@ final class ClientProposals {
         procedureScheduler?.runNextProcedures()
     }
 
-    /// Whether to refuse the first locks that a transaction across shards wants here, because a key move or a script waits for those keys.
-    /// Otherwise a stream of transactions could keep the keys locked for ever. A plain lock request queues behind
-    /// the script instead. A two-phase prepare is still refused, since its wait would stall the transaction's other shards.
+    /// Whether to refuse a transaction across shards that has no locks here yet and wants some, because its keys are about to move or a
+    /// script waits for them. Otherwise a stream of transactions could keep the keys locked for ever. For a script's sake, only a two-phase
+    /// prepare is refused, since its wait would stall the transaction's other shards. A plain lock request queues behind the script.
     private func mustRefuseLocks(of command: [UInt8], keysAboutToMove barredKeys: () -> [KeyBounds]) -> Bool {
         guard SessionCommand.takesLocks(command), replica.proposals.waitQueue.count > 0 || !barredKeys().isEmpty,
             case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactionRecovery.state) == nil

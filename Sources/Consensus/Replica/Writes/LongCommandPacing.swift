@@ -4,8 +4,8 @@ import DecreePaxos
 /// Decides when a leader proposes the next `Mutation.step`. A long command, such as one on a huge collection, is applied in steps, and each
 /// such entry lets the table do one more. Other commands enter the log between two steps.
 struct LongCommandPacing {
-    /// If the round trip to the quorum is long, the number of steps in flight is that round trip divided by this. With only one in flight,
-    /// the table would be idle most of the time. With this many, the steps delay other commands by at most one round trip.
+    /// With a distant quorum, the number of steps in flight is the round trip divided by this value. A single step in flight would leave
+    /// the table idle most of the time. This many delay other commands by at most one round trip.
     private static let roundTripPerStepInFlight: TimeSpan = .milliseconds(10)
     private static let stepsInFlightRange: ClosedRange<Int> = 3...16
 
@@ -29,8 +29,8 @@ struct LongCommandPacing {
             stepsInFlight = 0
             stepSizer.reset()
         }
-        // Also check that no step is queued, so that steps do not pile up. `stepsInFlight` alone can be too low, since it is also
-        // decremented when an earlier leader's steps are applied.
+        // Also check that no step is in the proposal queue, so that steps do not pile up. `stepsInFlight` can be too low, since it is also
+        // decremented when steps of an earlier leader are applied.
         let countMax = proposals.hasProposableCommand ? 1 : farRoundTrip.map(Self.stepsInFlightMax) ?? 1
         guard stepsInFlight < countMax, !proposals.hasQueuedLongCommandStep else { return false }
         stepsInFlight += 1

@@ -38,8 +38,8 @@ final class ProposalSummary {
     /// The keys that the command reads and writes. It is empty if the command can't change or lock a row. For a script it starts with the
     /// declared keys, and each attempt to run the script adds the keys that it has used.
     var readWriteSet = ReadWriteSet()
-    /// Set if the command takes locks for a transaction across shards. `isLock` is true if it only locks, and false for a two-phase
-    /// prepare.
+    /// The locks that the command takes for a transaction across shards, if any. `isLock` is true for a plain lock request, and false for a
+    /// two-phase prepare.
     private(set) var lockRequest: (id: TransactionID, isLock: Bool)?
     /// The rows that a script from the slow-script thread has written, so that the next script can read them before the table has applied
     /// them. A nil row is a deleted key. Nil for other commands, and if the script has written anything but strings.

@@ -12,8 +12,8 @@ final class ProposalQueue {
     enum ProcedureRunResult {
         /// The procedure has run, and this entry with its effects replaces it.
         case producedLogEntry([UInt8])
-        /// The procedure moves to the wait queue, and so do the commands that must follow it. `met` holds the keys that its attempted run
-        /// has used.
+        /// The procedure moves to the wait queue, with the later commands of its session. `met` holds the keys that it used in this
+        /// attempt.
         case mustWait(ProposalWaitQueue.State, met: ReadWriteSet = ReadWriteSet())
         /// The procedure has not run, and stays in the queue.
         case notRunYet
@@ -25,7 +25,7 @@ final class ProposalQueue {
     /// The batch that `takeBatch` has returned last, until `assignSlots` moves it to `proposalsWithSlots`.
     private var batchAwaitingSlots: [Proposal] = []
     private var queued: Deque<Proposal> = []
-    /// Writes the current time into a command that leaves the wait queue, so that the wait does not use up its TTL.
+    /// Updates the time in a command that leaves the wait queue, so that its wait does not shorten the TTL that it sets.
     var refreshTimeInCommand: (inout [UInt8]) -> Void = { _ in }
     private var lastAssignedLogTailSequence: UInt64 = 0
     private var queuedByteCount: Int = 0
@@ -38,8 +38,8 @@ final class ProposalQueue {
     var byteCount: Int { queuedByteCount + waitQueue.byteCount }
     var procedureCount: Int { queuedProcedureCount + waitQueue.procedureCount }
 
-    /// Whether the first queued command can be proposed now. A procedure that has not run yet does not count, nor does a command in the
-    /// wait queue. Callers schedule an event loop iteration while this is true, and for those commands the loop would only spin.
+    /// Whether the first queued command can be proposed now. A procedure that has not run yet can't, and the wait queue is ignored. Callers
+    /// keep scheduling event loop iterations while this is true, so counting those commands would make the loop spin.
     var hasProposableCommand: Bool { !queued.isEmpty && queued[0].procedureToRun == nil }
 
     /// Whether a `Mutation.step`, the entry that continues unfinished long commands, is queued.
@@ -79,8 +79,8 @@ final class ProposalQueue {
         }
     }
 
-    /// Overwrites the time in the last queued command, if that is the leader's own and carries one. This saves a separate entry for the new
-    /// time. Returns whether it did.
+    /// Updates the time in the last queued command, if the leader itself issued that command and it carries a time. This saves a separate
+    /// entry for the new time. Returns whether it did.
     func tryUpdateTimeInLastCommand(to time: UInt64) -> Bool {
         guard let last = queued.last, last.session == .none, SessionCommand.needsTime(last.command) else { return false }
         SessionCommand.write(time: time, into: &queued[queued.count - 1].command)
@@ -114,7 +114,7 @@ final class ProposalQueue {
         return nodes
     }
 
-    /// Records the slots of the batch that was taken last. `entries` begin with that batch's commands.
+    /// Records the slots that the batch from the last `takeBatch` has got. `entries` must begin with that batch's commands.
     func assignSlots(_ entries: [SlottedEntry]) {
         invariant(entries.count >= batchAwaitingSlots.count, "each command that was taken gets a slot")
         for (proposal, entry) in zip(batchAwaitingSlots, entries) { proposalsWithSlots.append((entry.slot, proposal)) }
@@ -186,9 +186,9 @@ final class ProposalQueue {
         enqueueReadyWaiters()
     }
 
-    /// Lets other sessions' commands overtake the procedures that the table's thread has not reached in its last run. Those procedures
-    /// still run next. A lock request does not overtake a script that has already waited, since a stream of transactions could then keep
-    /// the script from running.
+    /// Lets other sessions' commands overtake the procedures that the last `ProcedureJob` did not get to. Those procedures still run in the
+    /// next job. A lock request does not overtake a script that has already waited, since a stream of transactions could then keep the
+    /// script from running.
     private func moveCommandsAheadOfProcedures(from start: Int) {
         guard let first = queued[start...].firstIndex(where: { $0.procedureToRun != nil }), queued[first].sequenceInLogTail == 0 else {
             return
@@ -228,8 +228,8 @@ final class ProposalQueue {
             }
     }
 
-    /// Returns the newest proposal that the table has to be given before the slow script `call` opens its view: its connection's previous
-    /// command, or one that will change or lock a claimed key. The script need not wait for `rowsWrittenBySlowScripts`.
+    /// Returns the newest proposal that must reach the table before the slow script `call` may read it: the connection's previous command,
+    /// or a command that changes or locks one of `keys`. Proposals whose rows are in `rowsWrittenBySlowScripts` need not be awaited.
     func newestProposal(toAwaitBy call: ProcedureCall, claiming keys: ReadWriteSet) -> ProposalSummary? {
         let predecessor = CommandID(session: call.id.session, sequence: call.previousSequenceInSession)
         let readsUnappliedRows = !call.watchesKeys && !keys.usesWholeDatabase
@@ -245,8 +245,8 @@ final class ProposalQueue {
         return nil
     }
 
-    /// The strings that slow scripts have proposed, and that the table has not been given yet. The next script reads these instead of
-    /// waiting for them, so that several scripts on one key share a commit.
+    /// The string values that earlier slow scripts have written, in entries that the table has not been given yet. The next script reads
+    /// these instead of waiting for those entries, so that several scripts on one key share a commit.
     var rowsWrittenBySlowScripts: [Key: FoundRow?] {
         var rows: [Key: FoundRow?] = [:]
         for (_, proposal) in proposalsWithSlots { if let written = proposal.summary?.writtenRows { rows.merge(written) { $1 } } }
@@ -254,7 +254,7 @@ final class ProposalQueue {
         return rows
     }
 
-    /// Whether a proposal that `newestProposal` has returned is still here, so that the table has not been given it yet.
+    /// Whether the proposal with this summary is still in this queue, which means that the table has not been given it yet.
     func containsProposal(_ writer: ProposalSummary) -> Bool {
         proposalsWithSlots.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
     }

@@ -12,9 +12,9 @@ package struct SessionOrder {
         /// The sequence numbers of commands that were held in the wait queue, and are not applied yet. Later commands overtake them, so
         /// `lastProposedSequence` and `lastAppliedSequence` do not tell whether they are in flight.
         var sequencesDelayedInWaitQueue: Set<UInt64> = []
-        /// Nil until a transaction of the session has been refused as too long. From then on, a retry does not make the leader forget the
-        /// later commands in flight, and is tracked like a delayed command. Otherwise each refusal would bring second copies of all those
-        /// commands into the log, and each copy of a long transaction costs the tables as much as the first.
+        /// The highest sequence number proposed so far. It is tracked only once a transaction of the session has been refused as too long.
+        /// From then on, a retry counts as a delayed command, so that the later commands still count as in flight. Otherwise each refusal
+        /// would put all of those into the log again, and a duplicate of a long transaction costs the tables as much as the original.
         var highestProposedSequence: UInt64?
 
         var hasCommandsInFlight: Bool {
