@@ -17,9 +17,9 @@ import DequeModule
 /// `Waiting` holds the writes that can't be proposed yet. `Log` commits and compacts the ledger, `Leadership` paces elections and shares
 /// leases among a node's replicas, and `Limits` has the settings and limits.
 ///
-/// `Expiry` deletes expired keys, `ProcedureScheduler` runs scripts, `Blocking` serves commands such as `BLPOP`, and `Changes` reports changed
-/// keys. `TwoPhase` recovers transactions across shards, `Transfers` moves keys to other shards, and `Snapshots` lets replicas catch up.
-/// `Backups` and `Administration` serve operators.
+/// `Expiry` deletes expired keys, `ProcedureScheduler` runs scripts, `Blocking` serves commands such as `BLPOP`, and `Changes` reports
+/// changed keys. `TwoPhase` recovers transactions across shards, `Transfers` moves keys to other shards, and `Snapshots` lets replicas
+/// catch up. `Backups` and `Administration` serve operators.
 final class Replica {
     private(set) var group: Group
     /// A copy of the Paxos group's status, refreshed after each input. Reading it from `group` each time would copy the whole group.
@@ -199,8 +199,7 @@ final class Replica {
     var hasProposalCapacity: Bool { proposals.count < limits.queuedProposalsMax }
 
     /// Queues a client's command for the log. Refuses it unless this replica leads, and has already queued the command's predecessor in its
-    /// session, whose sequence number is `previous`. `call` is set for a procedure, such as a script, which has to run before it is
-    /// proposed.
+    /// session, whose sequence number is `previous`. `call` is set for a procedure, such as a script, which has to run first.
     func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], call: ProcedureCall? = nil)
     {
         func refuse(_ refusal: Refusal) { onAnswer(.proposalRefused(origin, session, sequence, refusal)) }
@@ -290,7 +289,6 @@ final class Replica {
         return proposalPacing.hasNearbyPeers(heard, atLeast: heard.count)
     }
 
-    /// The round trip to the nearest peer, or nil if the quorum is nearby (`isQuorumLatencyLow`).
     private var roundTripIfQuorumIsDistant: TimeSpan? { isQuorumLatencyLow ? nil : proposalPacing.shortestRoundTrip }
 
     /// Tells the clients of these commands that this replica does not lead. The commands never got a slot, so a retry is safe.
@@ -314,8 +312,7 @@ final class Replica {
         guard !isClosed else { return false }
         checkForMachinePause()
         let now = timing.now
-        // Fetch a quiescent group's renewed lease only if the known one has run out. That costs more than a read, and never shortens the
-        // lease.
+        // Fetch a quiescent group's renewed lease only if the old one expired. That costs more than a read, and never shortens the lease.
         if !groupReadStatus.leaseHolds(at: now) { refreshLeaseIfQuiescent() }
         return groupReadStatus.leaseHolds(at: now) && expiry.clockOffsetFromMonotonic != nil
     }
@@ -384,8 +381,7 @@ final class Replica {
 
     private func handleAppliedCommands(_ commands: [AppliedCommand], upTo slot: Slot) {
         longCommandPacing.recordCommandsApplied(commands, hasMore: slot < chosenEntryBuffer.givenToTableUpTo, timing)
-        // Check for leadership before `step`, which can complete a handover. This replica still has to answer these commands as their
-        // leader.
+        // Check for leadership before `step`, which can complete a handover. This replica must still answer these commands as their leader.
         let isLeader = status.leads != nil
         step(.applied(upTo: slot))
         for command in commands {

@@ -117,8 +117,7 @@ package final class ShardServer: CommandExecutor {
 
     private func reportProblem(_ problem: ShardProblem) { onEvent(.problem(problem)) }
 
-    /// The kinds of storage result that must wake the event loop. The other kinds can wait until the shard's next input or its next
-    /// deadline.
+    /// The kinds of storage result that must wake the event loop. The others can wait until the shard's next input or its next deadline.
     package var awaitedCompletions: AwaitedCompletions { replica.awaitedCompletions }
 
     // MARK: Settings, messages, storage events and timers
@@ -228,8 +227,7 @@ package final class ShardServer: CommandExecutor {
     package func handleStorageEvent(_ event: StorageEvent) {
         isHandlingInput = true
         defer { isHandlingInput = false }
-        // End the snapshot's download before the Paxos group learns that it is installed, since the group may immediately ask for another
-        // one.
+        // End the download before the Paxos group learns that it is installed, since the group may immediately ask for another one.
         if case .snapshotInstalled = event { snapshotExchange.endFetch() }
         replica.handleStorageEvent(event)
         handleReplicaRequests()
@@ -389,8 +387,7 @@ package final class ShardServer: CommandExecutor {
         // Once a full batch of requests is queued for this node's replica, deliver it. The table's thread can then read while the event
         // loop takes further requests.
         if messageTransport.queuedMessageCount >= ReadQueue.queriesPerTableBatch, !isHandlingInput { deliverLocalMessages() }
-        // Schedule the end of the iteration, which sets the timer for the command's timeout. That is needed even if the command could not
-        // be sent.
+        // Schedule the end of the iteration, which sets the timer for the command's timeout. That is needed even if sending failed.
         timing.scheduleEndOfIteration()
     }
 

@@ -20,7 +20,6 @@ extension ClusterDescription {
         encryption == other.encryption && usersWithoutLineNumber == other.usersWithoutLineNumber
     }
 
-    /// The users without their line number, for comparison.
     private var usersWithoutLineNumber: UsersSource? { if case .text(let text, _) = users { .text(text, firstLine: 0) } else { users } }
 
     /// Why the nodes of this cluster can't switch to the cluster file `next`. Nil if they can, in which case nodes with the old file and

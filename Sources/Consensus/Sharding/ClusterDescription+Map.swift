@@ -9,8 +9,7 @@ extension ClusterDescription {
     package var map: ShardDescription { Self.map(among: nodes) }
 
     /// Places the group that stores the cluster map on five of these nodes, or else on up to three. It avoids four replicas, and also five
-    /// if three of them would be in one datacenter. Losing a datacenter could then cost the quorum, although three replicas would survive
-    /// it.
+    /// if three of them would be in one datacenter. Losing a datacenter could then cost the quorum, though three replicas would survive it.
     package static func map(among nodes: [NodeDescription]) -> ShardDescription {
         func chosen(_ count: Int) -> [NodeID] {
             var placement = ReplicaPlacement(nodes)

@@ -39,7 +39,6 @@ package struct ClusterDescription: Hashable, Sendable {
     /// The shards that own keys once all splits and merges have finished, ascending by key range.
     package var owners: [ShardDescription] { keyOwners.ordinals.map { shards[$0] } }
 
-    /// The length of an array that is indexed by node id.
     package var nodeArrayLength: Int { Int(nodes.map(\.id.rawValue).max() ?? 0) + 1 }
 
     package func node(named name: String) -> NodeDescription? { nodes.first { $0.name == name } }
@@ -48,8 +47,7 @@ package struct ClusterDescription: Hashable, Sendable {
     /// The nodes on which the cluster file places replicas of a shard, ascending.
     package func nodes(of shard: ShardDescription) -> [NodeID] { shard.nodes ?? nodes.map(\.id) }
 
-    /// The read mode of a shard's group. The group that stores the cluster map uses no read leases, since nodes poll it in their own
-    /// tables.
+    /// The read mode of a shard's group. The cluster map's group uses no read leases, since nodes poll it in their own tables.
     package func reads(of shard: ShardDescription) -> ReadMode {
         shard.id == Self.mapID && settings.reads == .everywhere ? .lease : shard.reads ?? settings.reads
     }
@@ -88,7 +86,6 @@ package struct NodeDescription: Hashable, Sendable {
         self.isDrained = isDrained
     }
 
-    /// The local address to listen on for the advertised `address`.
     package func listenAddress(for address: Address) -> Address { Address(host: listen ?? address.host, port: address.port) }
 }
 

@@ -49,8 +49,7 @@ package struct ClusterSettings: Hashable, Sendable {
         set { configuredRequestTimeout = newValue }
     }
 
-    /// The timeout from which scripts and transactions derive their limits. A script may run for half of it, so it ends within
-    /// `requestTimeout`.
+    /// The basis of the time limits of scripts and transactions. A script may run for half of it, so it ends within `requestTimeout`.
     package var procedureTimeout: TimeSpan { configuredRequestTimeout ?? .milliseconds(5000) }
 
     /// Returns these settings, with the values from `next` for those that can change without a restart.

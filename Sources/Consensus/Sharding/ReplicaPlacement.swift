@@ -13,8 +13,8 @@ package struct ReplicaPlacement {
     }
 
     /// Chooses `count` nodes, and returns them in ascending order. `leader` and `witnesses` are always included. For the rest, datacenters
-    /// without a replica of the shard come first, then the nodes in `kept` (which must have been passed to `countReplicas`), then the node with the
-    /// fewest replicas.
+    /// without a replica of the shard come first, then the nodes in `kept` (which must have been passed to `countReplicas`), then the node
+    /// with the fewest replicas.
     package mutating func choose(_ count: Int, leader: NodeID?, witnesses: [NodeID] = [], keeping kept: [NodeID] = []) -> [NodeID] {
         for node in kept { replicaCounts[node, default: 0] -= 1 }
         var chosen = nodes.filter { $0.id == leader || witnesses.contains($0.id) }

@@ -72,8 +72,7 @@ package struct ShardHistory: Hashable, Sendable {
     package func receivers(of shard: ShardDescription) -> [ShardDescription] {
         shards.filter { $0.source == shard.id && !$0.isRemoved }.map { receiver in
             guard !hasMerges else { return receiver.with(keys: firstRange(of: receiver)) }
-            // Extend the range only over adjacent shards, since the keys after a gap may go to another shard that is split off the same
-            // one.
+            // Extend the range only over adjacent shards, since keys after a gap may go to another shard that is split off the same one.
             let upper = family(of: receiver).reduce(receiver.keys.upper) { $1.keys.lower == $0 ? $1.keys.upper : $0 }
             return receiver.with(keys: KeyRange(lower: receiver.keys.lower, upper: upper))
         }
@@ -92,8 +91,7 @@ package struct ShardHistory: Hashable, Sendable {
     /// equal, since they then agree on the shard in which each key started.
     package var originalRanges: [(name: String, text: String)] { originalRangeTexts(of: origins) }
 
-    /// Like `originalRanges`, but for the shards that were added to a running cluster. A node that does not know such a shard refuses its
-    /// keys.
+    /// Like `originalRanges`, but for the shards added to a running cluster. A node that does not know such a shard refuses its keys.
     var addedRanges: [(name: String, text: String)] { originalRangeTexts(of: shards.filter(\.isAdded)) }
 
     private func originalRangeTexts(of roots: [ShardDescription]) -> [(name: String, text: String)] {
@@ -105,7 +103,6 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
-    /// The shards that the cluster started with.
     package var origins: [ShardDescription] {
         shards.filter { $0.source == nil && !$0.isAdded }.sorted { firstKey(of: $0).lexicographicallyPrecedes(firstKey(of: $1)) }
     }

@@ -5,8 +5,7 @@ extension Group {
         guard message.ballot.node == candidate else { return }
         if message.ballot == promised {
             // The candidate has repeated its `prepare`. Resend the promise if it is durable; otherwise it is sent after the sync. Start
-            // from the same slot as before, so that the promise is split into the same parts: the candidate may mix the parts of two
-            // answers.
+            // from the same slot as before, so the promise is split into the same parts: the candidate may mix the parts of two answers.
             if let durable = durability.lastPromise, case .promise(message.ballot, candidate, let from) = durable.claim {
                 sendPromise(message.ballot, to: candidate, from: from, backedBy: durable, received: message.received, &output)
             }
@@ -36,7 +35,7 @@ extension Group {
 
     /// Whether this replica may promise a new ballot. False while it holds the leader's lease, and while a lease that it has granted, even
     /// before a restart, may still be in force.
-    private func mayPromise(_ message: Prepare, _ now: Instant) -> Bool { !leaseHolds(at: now) && grant.allows(message, at: now) }
+    private func mayPromise(_ message: Prepare, _ now: Instant) -> Bool { !leaseHolds(at: now) && grantedLease.allows(message, at: now) }
 
     /// Sends a promise to the candidate, split into several messages (parts). On a retry, `received` says which parts to resend (see
     /// `Prepare.received`).
@@ -46,8 +45,7 @@ extension Group {
         guard promised == ballot else { return }
         durability.lastPromise = durable
         let parts = promiseParts(from: max(from, chosenUpTo.next))
-        // If no part of the promise has arrived yet, resend only the first. All may still be in flight, and more copies would fill a slow
-        // link.
+        // If no part of the promise has arrived, resend only the first. All may still be in flight, and more copies would fill a slow link.
         let wanted = received == 0 ? 0..<1 : Int(received ?? 0)..<max(Int(received ?? 0), parts.count)
         for (index, entries) in parts.enumerated() where wanted.contains(index) {
             let part = Promise(ballot: ballot, chosenUpTo: chosenUpTo, part: UInt16(index), parts: UInt16(parts.count), entries: entries)
@@ -80,13 +78,13 @@ extension Group {
         guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
         let last = message.first.advanced(by: message.entries.count - 1)
         // If too many chosen entries still wait to be applied here, drop the new ones. The leader continues with the other followers.
-        guard tableHasCapacity else { return acceptor.drop(upTo: last) }
-        learn(chosenUpTo: message.chosenUpTo, now)
-        guard mayAccept(last) else { return acceptor.drop(upTo: last) }
-        if message.first > acceptor.upTo.next {
+        guard tableHasCapacity else { return acceptor.recordDropped(upTo: last) }
+        learnChosenIndex(upTo: message.chosenUpTo, now)
+        guard mayAccept(last) else { return acceptor.recordDropped(upTo: last) }
+        if message.first > acceptor.acceptedUpTo.next {
             acceptor.bufferOutOfOrder(message, settings)
             resendAcknowledgement(hasGap: true, to: leader, &output)
-        } else if last > acceptor.upTo {
+        } else if last > acceptor.acceptedUpTo {
             var accepted: [SlottedEntry] = []
             acceptor.accept(message, into: &log, &accepted)
             acceptor.acceptBuffered(into: &log, &accepted)
@@ -96,7 +94,7 @@ extension Group {
             resendAcknowledgement(hasGap: false, to: leader, &output)
             ensureAcknowledgement(now, &output)
         }
-        learn(chosenUpTo: message.chosenUpTo, now)
+        learnChosenIndex(upTo: message.chosenUpTo, now)
     }
 
     /// Whether this replica has capacity to accept up to `slot`. A leader proposes at most α slots beyond its chosen index, and this
@@ -110,15 +108,15 @@ extension Group {
     /// Asks the leader to resend the entries that this replica dropped while it was too far behind, once it can accept them. By then the
     /// leader has backed off, and would rarely resend them by itself.
     mutating func requestDroppedEntries(from leader: NodeID, _ now: Instant, _ output: inout Output) {
-        guard acceptor.upTo < acceptor.droppedUpTo, mayAccept(acceptor.droppedUpTo) else { return }
+        guard acceptor.acceptedUpTo < acceptor.droppedUpTo, mayAccept(acceptor.droppedUpTo) else { return }
         resendAcknowledgement(hasGap: true, to: leader, &output)
         ensureAcknowledgement(now, &output)
     }
 
-    /// Writes the accepted entries. Once they are durable, this replica acknowledges everything up to `acceptor.upTo`.
+    /// Writes the accepted entries. Once they are durable, this replica acknowledges everything up to `acceptor.acceptedUpTo`.
     mutating func writeAcceptance(of entries: [SlottedEntry] = [], _ now: Instant, _ output: inout Output) {
         write(entries: entries, isAcceptance: true, now, &output)
-        durability.holdUntilSynced(.accept(acceptor.accepted))
+        durability.holdUntilSynced(.accept(acceptor.pendingAcknowledgement))
     }
 
     /// Makes sure that an acknowledgement is sent under the current ballot, by issuing the ledger write that must precede it. This covers
@@ -170,13 +168,13 @@ extension Group {
     }
 
     mutating func beginAccepting(at ballot: Ballot, first: Slot) {
-        acceptor.begin(ballot, first: first, chosenUpTo: chosen.upTo, in: log)
-        durability.beginBallot(accepted: acceptor.accepted, chosenUpTo: chosen.upTo)
+        acceptor.beginBallot(ballot, first: first, chosenUpTo: chosen.upTo, in: log)
+        durability.beginBallot(accepted: acceptor.pendingAcknowledgement, chosenUpTo: chosen.upTo)
     }
 
     /// Advances the chosen index to the one that the leader announced, but only over entries accepted under that leader's ballot.
-    mutating func learn(chosenUpTo announced: Slot, _ now: Instant) {
-        guard chosenUpTo.next >= acceptor.first else { return }
-        choose(upTo: min(announced, acceptor.upTo), now)
+    mutating func learnChosenIndex(upTo announced: Slot, _ now: Instant) {
+        guard chosenUpTo.next >= acceptor.ballotFirstSlot else { return }
+        choose(upTo: min(announced, acceptor.acceptedUpTo), now)
     }
 }

@@ -2,11 +2,11 @@
 extension Group {
     /// Adopts the nodes and the preferred leader from a new cluster file, without a restart. The log still decides which replicas vote.
     package mutating func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?) {
-        if preferredLeader != self.preferredLeader { backoff.forgetHandovers() }
+        if preferredLeader != self.preferredLeader { leadershipBackoff.forgetHandovers() }
         self.preferredLeader = preferredLeader
         guard bootstrap.updateNodes(firstMembers: firstMembers, otherNodes: otherNodes) else { return }
         nextIntroductionAt = .zero
-        peers.include(firstMembers)
+        peers.addPeers(firstMembers)
     }
 
     mutating func tickBootstrap(_ now: Instant, _ output: inout Output) {
@@ -71,9 +71,10 @@ extension Group {
         // A removed member gets no heartbeats, so it starts an election. Its peers answer with an introduction, which confirms the removal
         // even if its configuration is no newer than this replica's.
         let isFormer =
-            envelope.configuration == chosen.newest?.number && chosen.newest?.member(identity.node) == nil && election.leader == nil
+            envelope.configuration == chosen.newestConfiguration?.number && chosen.newestConfiguration?.member(identity.node) == nil
+            && election.leader == nil
             && chosen.isMember(identity.memberID)
-        guard envelope.configuration > chosen.newest?.number ?? 0 || isFormer else { return }
+        guard envelope.configuration > chosen.newestConfiguration?.number ?? 0 || isFormer else { return }
         let own = members.first { $0.node == identity.node }
         // Ignore the sender if the configuration lists neither it nor this node. One removed member must not make another stop, since the
         // current members may still need their log entries.
@@ -82,7 +83,7 @@ extension Group {
             return loseMembership(.reported(by: envelope.from.node, naming: own), now, &output)
         }
         // The sender's newer configuration lists this replica's incarnation, so it belongs to the same group and can be trusted.
-        peers.include(newer: Configuration(number: envelope.configuration, members: members))
+        peers.addPeers(newer: Configuration(number: envelope.configuration, members: members))
     }
 
     private mutating func advanceBootstrap(_ now: Instant, _ output: inout Output) {

@@ -17,8 +17,8 @@ extension Group {
     /// an earlier heartbeat announced as chosen but that have not arrived, or are beyond its window.
     mutating func fetchMissingSlots(announcedChosenUpTo: Slot, from leader: NodeID, _ now: Instant, _ output: inout Output) {
         let isMissing =
-            chosenUpTo.next < acceptor.first || acceptor.upTo < acceptor.announcedChosenUpTo
-            || acceptor.upTo.distance(to: announcedChosenUpTo) > settings.alpha
+            chosenUpTo.next < acceptor.ballotFirstSlot || acceptor.acceptedUpTo < acceptor.announcedChosenUpTo
+            || acceptor.acceptedUpTo.distance(to: announcedChosenUpTo) > settings.alpha
         acceptor.record(announcedChosenUpTo: announcedChosenUpTo)
         if isMissing, chosenUpTo < announcedChosenUpTo { fetch(through: announcedChosenUpTo, from: leader, now, &output) }
     }
@@ -67,7 +67,7 @@ extension Group {
         let ahead = last.advanced(by: 2 * settings.alpha)
         if catchUp.recordFetchedEntries(from: node, hasMoreMessages: message.hasMoreMessages, chosenUpTo: chosenUpTo, settings, at: now) {
             sendFetch(throughAtLeast: isChasing ? ahead : .none, now, &output)
-        } else if isChasing, !catchUp.isFetching, acceptor.upTo == last {
+        } else if isChasing, !catchUp.isFetching, acceptor.acceptedUpTo == last {
             send(.fetch(Fetch(from: last.next, through: ahead)), to: node, &output)
         }
         leadIfQuorumPromised(now, &output)
@@ -75,15 +75,15 @@ extension Group {
 
     /// Counts all chosen slots as accepted, so that they are acknowledged, and accepts the buffered messages that follow them.
     mutating func acceptChosenSlots(_ now: Instant, _ output: inout Output) {
-        if acceptor.upTo < chosenUpTo {
-            acceptor.skip(to: chosenUpTo, in: log)
+        if acceptor.acceptedUpTo < chosenUpTo {
+            acceptor.skipChosenSlots(to: chosenUpTo, in: log)
             if acceptor.ballot == promised, acceptor.ballot > .zero {
                 var accepted: [SlottedEntry] = []
                 acceptor.acceptBuffered(into: &log, &accepted)
                 writeAcceptance(of: accepted, now, &output)
             }
         }
-        learn(chosenUpTo: acceptor.announcedChosenUpTo, now)
+        learnChosenIndex(upTo: acceptor.announcedChosenUpTo, now)
     }
 
     /// Handles a message from a member of `Peers.newerConfiguration`. This replica was away while members were replaced, so it lacks the

@@ -40,7 +40,7 @@ extension Group {
     /// (docs/internals/leadership.md, "Starving nodes"). A node reports its starvation two stalls before it would hand over itself. So if
     /// all nodes are overloaded together, each learns that in time, and no leadership moves.
     func wouldRelieveStarvation(_ follower: Follower, _ now: Instant) -> Bool {
-        guard isStarvedOfCPU, now >= backoff.nextHandoverAt, let other = follower.syncTime else { return false }
+        guard isStarvedOfCPU, now >= leadershipBackoff.nextHandoverAt, let other = follower.syncTime else { return false }
         return other < settings.baseElectionTimeout
     }
 

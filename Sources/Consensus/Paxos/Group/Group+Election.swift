@@ -7,7 +7,7 @@ extension Group {
     /// When this replica becomes a candidate, unless a leader contacts it first.
     var electionDueAt: Instant {
         guard mayLead else { return .distantFuture }
-        return election.campaignTime(notBefore: grant.endsAt, timeoutFactor: timeoutFactor(), settings)
+        return election.campaignTime(notBefore: grantedLease.endsAt, timeoutFactor: timeoutFactor(), settings)
     }
 
     mutating func tickElection(_ now: Instant, mayCampaign: Bool, _ output: inout Output) {
@@ -74,7 +74,7 @@ extension Group {
     mutating func extendCandidacy(withProgress: Bool, _ now: Instant) {
         guard candidacy?.isPreVoting == false else { return }
         candidacy?.recordPeerMessage(withProgress: withProgress, at: now)
-        election.extend(from: now)
+        election.restartTimeout(from: now)
     }
 
     private var awaitsPromiseOrFetchParts: Bool { catchUp.isFetching || candidacy?.promises.contains { !$0.isComplete } ?? false }
@@ -103,7 +103,7 @@ extension Group {
     /// a leader does with a heartbeat right after the startup handshake.
     private var preVotesAllowedFrom: Instant {
         let isIntroduced = handshake.isRequired && peers.haveAllAnswered
-        return max(election.leaderTimeoutAt(settings), max(grant.endsAt, isIntroduced ? .zero : election.startupEndsAt))
+        return max(election.leaderTimeoutAt(settings), max(grantedLease.endsAt, isIntroduced ? .zero : election.startupEndsAt))
     }
 
     /// Breaks a tie between candidates: the preferred leader wins, else the higher incarnation. Incarnations are random, so the shards of a
@@ -121,7 +121,7 @@ extension Group {
     /// Postpones this replica's own election while the candidate whose ballot it has promised is in phase 1. A competing candidacy would
     /// only force that candidate to start over.
     private mutating func waitForCandidate(_ now: Instant) {
-        election.extend(from: now)
+        election.restartTimeout(from: now)
         if candidacy?.isPreVoting == true { candidacy = nil }
     }
 
@@ -139,7 +139,7 @@ extension Group {
         guard candidacy?.isPreVoting == true, message.ballot == candidacy?.ballot else { return }
         // The voter has promised a higher ballot, so give up now. Waiting would delay the elections of this node's other groups.
         if message.promised >= message.ballot { return endCandidacy(now) }
-        guard message.isGranted, let granted = candidacy?.count(preVoteOf: voter), isQuorum(with: granted) else { return }
+        guard message.isGranted, let granted = candidacy?.recordPreVote(of: voter), isQuorum(with: granted) else { return }
         startPhaseOne(releasing: nil, now, &output)
     }
 
@@ -180,7 +180,7 @@ extension Group {
 
     mutating func handle(_ message: Handover, from leader: NodeID, _ now: Instant, _ output: inout Output) {
         guard mayLead, leadership == nil, message.ballot == promised, message.ballot.node == leader else { return }
-        election.estimateRoundTripFromHandover(grantedFor: grant.endsAt - now, settings)
+        election.estimateRoundTripFromHandover(grantedFor: grantedLease.endsAt - now, settings)
         startPhaseOne(releasing: message, now, &output)
     }
 
@@ -201,7 +201,7 @@ extension Group {
         guard let ballot = leadership.take()?.ballot else { return }
         election.reset(at: now)
         switch reason {
-        case .higherBallot, .noQuorum: backoff.recordTimeout(at: now, settings)
+        case .higherBallot, .noQuorum: leadershipBackoff.recordTimeout(at: now, settings)
         case .handedOver, .ledgerStalled, .tableStalled, .newConfiguration, .windowFull: break
         }
         output.notices.append(.steppedDown(ballot, reason))

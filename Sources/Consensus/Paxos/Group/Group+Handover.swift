@@ -12,12 +12,12 @@ extension Group {
         guard now >= current.handoverNotBefore else { return }
         if tryHandOverForConnectivity(now, &output) { return }
         guard current.isReady, let target = betterLeader(than: current, now) else { return }
-        backoff.recordHandover(at: now, settings)
+        leadershipBackoff.recordHandover(at: now, settings)
         beginHandover(to: target.node, now, &output)
     }
 
     private func betterLeader(than current: Leadership, _ now: Instant) -> Follower? {
-        let preferred = now >= backoff.nextHandoverAt ? preferredLeader : nil
+        let preferred = now >= leadershipBackoff.nextHandoverAt ? preferredLeader : nil
         let fit = current.followers.filter { follower in
             if wouldRelieveStarvation(follower, now) { return isFitForStarvingLeader(follower, now) }
             return (hasFasterDisk(follower) || follower.node == preferred) && isFitSuccessor(follower, now)
@@ -43,7 +43,8 @@ extension Group {
     }
 
     mutating func completeHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
-        guard let last = leadership?.last, chosenUpTo == last, appliedUpTo == last, leadership?.follower(at: target)?.acknowledged == last
+        guard let last = leadership?.lastProposedSlot, chosenUpTo == last, appliedUpTo == last,
+            leadership?.follower(at: target)?.acknowledged == last
         else { return }
         // Announce the chosen index first. Otherwise the target would have to fetch the last slots.
         if roundTripIfDistant(to: target) == nil { sendHeartbeats(now, &output) }
@@ -52,7 +53,7 @@ extension Group {
 
     /// Hands over without waiting for acknowledgements, because this leader's disk or table stalls. The successor recovers the open slots.
     mutating func resign(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
-        backoff.recordTimeout(at: now, settings)
+        leadershipBackoff.recordTimeout(at: now, settings)
         if let target = bestSuccessor(now) { releaseLease(to: target, now, &output) }
         stepDown(reason, now, &output)
     }
@@ -62,11 +63,10 @@ extension Group {
     private mutating func releaseLease(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let release = leadership?.handoverMessage else { return }
         if let roundTrip = roundTripIfDistant(to: target) {
-            // The new leader's first heartbeat takes two round trips to arrive. Ask for a longer lease, so that nobody else campaigns
-            // earlier.
+            // The new leader's first heartbeat takes two round trips. Ask for a longer lease, so that nobody else campaigns earlier.
             let span = settings.lease * timeoutFactor() + roundTrip * 2
             sendHeartbeats(now, askingFor: span, &output)
-            grant.extend(for: release.ballot, until: now + span)
+            grantedLease.extend(for: release.ballot, until: now + span)
         }
         stepDown(.handedOver(to: target), now, &output)
         send(.handover(release), to: target, &output)
@@ -80,7 +80,7 @@ extension Group {
 
     // MARK: Successors
 
-    func isVoter(_ follower: Follower) -> Bool { chosen.newest?.isVoter(follower.memberID) ?? false }
+    func isVoter(_ follower: Follower) -> Bool { chosen.newestConfiguration?.isVoter(follower.memberID) ?? false }
     func canLead(_ follower: Follower) -> Bool { isVoter(follower) && !follower.memberID.incarnation.isWitness }
     private func isFitSuccessor(_ follower: Follower, _ now: Instant) -> Bool {
         canLead(follower) && follower.hasFreeSpace && follower.isStablyCaughtUp(at: now, settings)
@@ -113,7 +113,7 @@ extension Group {
     /// The number of voters with a two-way stream to this replica, itself included. 0 before the bootstrap. Forwarded commands and large
     /// messages need streams, while heartbeats may still pass as datagrams (docs/internals/leadership.md, "Reach").
     var connectedVoterCount: Int {
-        chosen.newest?.members.count { $0.isVoter && ($0.node == identity.node || connectedPeers.contains($0.node)) } ?? 0
+        chosen.newestConfiguration?.members.count { $0.isVoter && ($0.node == identity.node || connectedPeers.contains($0.node)) } ?? 0
     }
 
     /// Whether the follower is connected to at least as many voters as this leader, or has not reported its count. A follower with fewer
@@ -134,8 +134,10 @@ extension Group {
         }
         // Without streams to a quorum, the slots in flight may never be chosen. So don't wait for them: the successor recovers them.
         let isCutOff = !isQuorum(with: otherMemberIDs.filter { connectedPeers.contains($0.node) })
-        guard isCutOff || isReadable && target.isStablyCaughtUp(at: now, settings) && now >= backoff.nextHandoverAt else { return false }
-        backoff.recordHandover(at: now, settings)
+        guard isCutOff || isReadable && target.isStablyCaughtUp(at: now, settings) && now >= leadershipBackoff.nextHandoverAt else {
+            return false
+        }
+        leadershipBackoff.recordHandover(at: now, settings)
         output.notices.append(.peerIsBetterConnected(target.node, target.connectedVoterCount, than: connectedVoterCount))
         if isCutOff { releaseLease(to: target.node, now, &output) } else { beginHandover(to: target.node, now, &output) }
         return true

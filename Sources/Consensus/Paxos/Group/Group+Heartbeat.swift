@@ -12,8 +12,8 @@ extension Group {
         {
             return resign(.tableStalled(now - since), now, &output)
         }
-        let heardAt = max(quorumConfirmedAt ?? current.since, current.since)
-        if heardAt > current.since, heardAt > now - settings.baseElectionTimeout { election.resetExtraQuorumWait() }
+        let heardAt = max(quorumConfirmedAt ?? current.repliesCountFrom, current.repliesCountFrom)
+        if heardAt > current.repliesCountFrom, heardAt > now - settings.baseElectionTimeout { election.resetExtraQuorumWait() }
         // On a node that leads many active groups, wait longer before stepping down for lack of a quorum. The replies may just be waiting
         // in this node's queue, and an election would only add load.
         let silenceMax =
@@ -28,7 +28,9 @@ extension Group {
     }
 
     /// The multiplier for failure detection timeouts. It exceeds 1 during back-off, and while large entries are in flight.
-    func timeoutFactor(expecting byteCount: Int = 0) -> Int64 { max(settings.backoff, largeEntryTimeoutFactor(expecting: byteCount)) }
+    func timeoutFactor(expecting byteCount: Int = 0) -> Int64 {
+        max(settings.timeoutBackoffFactor, largeEntryTimeoutFactor(expecting: byteCount))
+    }
 
     private func largeEntryTimeoutFactor(expecting byteCount: Int = 0) -> Int64 {
         Int64(min(1 + (log.largeEntryByteCount + byteCount) / Settings.largeEntryBytesMin, 10))
@@ -45,7 +47,7 @@ extension Group {
     mutating func machinePauseDetected(_ now: Instant) {
         let since = now + TimeSpan(nanoseconds: 1)
         freshness = Freshness(notBefore: since)
-        acceptor.lease = nil
+        acceptor.readLease = nil
         leadership?.invalidateLease(before: since)
     }
 
@@ -55,7 +57,7 @@ extension Group {
     ) {
         guard let current = leadership else { return }
         let isIdle = !hasUnchosenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleThreshold, at: now)
-        let interval = settings.heartbeatInterval * (hasManyActiveLeaders ? max(3, settings.backoff) : isIdle ? 2 : 1)
+        let interval = settings.heartbeatInterval * (hasManyActiveLeaders ? max(3, settings.timeoutBackoffFactor) : isIdle ? 2 : 1)
         let next = settings.nextHeartbeatTime(of: identity.incarnation, after: now, interval)
         if let notice = leadership?.updateWritePauses(at: now, settings) { output.notices.append(notice) }
         leadership?.heartbeatSent(at: now, next: next)
@@ -65,15 +67,16 @@ extension Group {
         let horizon: Slot = horizon
         // Ask for the longest lease if shared heartbeats are to renew it, if the node is overloaded, or if read leases depend on it. They
         // do where a quorum needs more than one follower.
-        let isFull = offer != nil || hasManyActiveLeaders || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
+        let isFull =
+            offer != nil || hasManyActiveLeaders || settings.timeoutBackoffFactor > 1
+            || settings.reads == .everywhere && otherVotesNeeded > 1
         let wanted: TimeSpan =
             !settings.usesLeases
             ? .zero : isFull ? settings.lease : current.leaseDurations.shortestSufficientDuration(interval: interval, settings)
         let lease =
             leadership?.leaseDurations.recordRequestedDuration(for: wanted, at: now, lastAskedAt: current.lastHeartbeatTime, settings)
             ?? .zero
-        // The leader itself trusts its lease only for the duration `lease`. Asking for more just keeps the followers from starting an
-        // election.
+        // The leader trusts its lease only for the duration `lease`. Asking for more just keeps the followers from starting an election.
         let longest = longGrant ?? settings.lease * timeoutFactor()
         let askedLease = longest > settings.lease ? longest : lease
         if current.isReady, let confirmed {
@@ -85,13 +88,12 @@ extension Group {
             let boot = peers[follower.node]?.boot
             let probe = leadership?.followers[index].takeProbeToEcho(of: boot, quorumConfirmedAt: confirmed, holdsLease: holdsLease)
             let acknowledged = Acknowledgement(ballot: current.ballot, upTo: follower.acknowledged)
-            // When offering quiescence, announce the true chosen index, since a follower accepts the offer once it has applied up to that
-            // index.
+            // When offering quiescence, announce the true chosen index, since a follower accepts once it has applied up to that index.
             let announcedChosenUpTo = offer == nil ? follower.window.chosenIndexToAnnounce(of: chosenUpTo, in: log) : chosenUpTo
             let message = Heartbeat(
-                ballot: current.ballot, ballotFirstSlot: current.first, chosenUpTo: announcedChosenUpTo, sentAt: now,
+                ballot: current.ballot, ballotFirstSlot: current.firstSlot, chosenUpTo: announcedChosenUpTo, sentAt: now,
                 lease: askedLease,
-                lastAcknowledged: acknowledged.upTo >= current.first ? acknowledged : .none,
+                lastAcknowledged: acknowledged.upTo >= current.firstSlot ? acknowledged : .none,
                 echoedProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAllUpTo: storedByAllUpTo, horizon: horizon)
             send(.heartbeat(message), to: follower.node, &output)
         }
@@ -99,18 +101,18 @@ extension Group {
 
     mutating func handle(_ message: Heartbeat, from leader: NodeID, _ now: Instant, _ output: inout Output) {
         guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
-        if message.lastAcknowledged.ballot == acceptor.ballot, message.lastAcknowledged.upTo > acceptor.upTo {
+        if message.lastAcknowledged.ballot == acceptor.ballot, message.lastAcknowledged.upTo > acceptor.acceptedUpTo {
             return loseMembership(.olderCopy(.acknowledgement(message.lastAcknowledged.upTo), rememberedBy: leader), now, &output)
         }
-        if message.lease > .zero { grant.extend(for: message.ballot, until: now + settings.grantDuration(for: message.lease)) }
-        learn(chosenUpTo: message.chosenUpTo, now)
+        if message.lease > .zero { grantedLease.extend(for: message.ballot, until: now + settings.grantDuration(for: message.lease)) }
+        learnChosenIndex(upTo: message.chosenUpTo, now)
         fetchMissingSlots(announcedChosenUpTo: message.chosenUpTo, from: leader, now, &output)
         // Acknowledge slots that came by snapshot or fetch too, since the leader may no longer have them in memory to resend.
-        if chosenUpTo >= acceptor.first { ensureAcknowledgement(now, &output) }
+        if chosenUpTo >= acceptor.ballotFirstSlot { ensureAcknowledgement(now, &output) }
         requestDroppedEntries(from: leader, now, &output)
         if let probe = message.echoedProbe { freshness.record(probe: probe, requiredSlot: message.horizon, appliedUpTo: appliedUpTo) }
         announcedStoredUpTo = message.storedByAllUpTo ?? .none
-        if let lease = acceptor.lease, now >= lease.endsAt + settings.lease { acceptor.lease = nil }
+        if let lease = acceptor.readLease, now >= lease.endsAt + settings.lease { acceptor.readLease = nil }
         if let offer = message.quiescenceOffer, heartbeatID != nil, appliedUpTo == message.chosenUpTo {
             quiescence = .follows(leader, offer)
         }
@@ -125,7 +127,7 @@ extension Group {
     mutating func handle(_ message: HeartbeatReply, from memberID: MemberID, _ now: Instant, _ output: inout Output) {
         guard message.ballot == leadership?.ballot, let index = leadership?.index(of: memberID) else { return }
         // Ignore replies to heartbeats sent before the election or a machine pause. A send time in the future would be a forgery or a bug.
-        guard let since = leadership?.since, message.sentAt >= since, message.sentAt <= now else { return }
+        guard let since = leadership?.repliesCountFrom, message.sentAt >= since, message.sentAt <= now else { return }
         let wasSilent = leadership?.followers[index].hasGoneSilent(at: now, settings) == true
         let boot = peers[memberID.node]?.boot ?? .unknown
         let ownReach = connectedVoterCount

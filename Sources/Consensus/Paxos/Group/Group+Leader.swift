@@ -7,19 +7,19 @@ extension Group {
         invariant(!isWitness, "a leader has a table")
         candidacy = nil
         catchUp.cancelFetch()
-        let recovery = Recovery(ballot: ballot, reported: reported, log: log, chosen: chosen)
+        let recovery = PhaseOneRecovery(ballot: ballot, reported: reported, log: log, chosen: chosen)
         beginAccepting(at: ballot, first: chosenUpTo.next)
         leadership = Leadership(ballot: ballot, first: chosenUpTo.next, recovery: recovery, followers: otherMemberIDs, settings, at: now)
         output.notices.append(.leads(ballot))
-        append(recovery.entries, now, &output)
+        appendAndReplicate(recovery.entries, now, &output)
         tickLeadership(now, &output)
     }
 
     /// How many commands this leader can accept now. 0 if this replica does not lead, or is handing over.
     package var proposalCapacity: Int {
         guard let leadership, leadership.handover == nil, leadership.ownEntrySlot != nil, proposalByteCapacity > 0 else { return 0 }
-        let open = chosenUpTo.distance(to: leadership.last)
-        let unapplied = appliedUpTo.distance(to: leadership.last)
+        let open = chosenUpTo.distance(to: leadership.lastProposedSlot)
+        let unapplied = appliedUpTo.distance(to: leadership.lastProposedSlot)
         return leadership.writePauses.isPaused
             ? 0 : max(0, min(settings.alpha - open, settings.alpha + settings.applyQueueEntriesMax - unapplied))
     }
@@ -31,14 +31,14 @@ extension Group {
     mutating func propose(_ contents: [Entry.Content], stamp: Stamp = .zero, origins: [NodeID] = [], _ now: Instant, _ output: inout Output)
     {
         guard !contents.isEmpty, let entries = leadership?.propose(contents, stamp: stamp) else { return }
-        append(entries, now, &output)
+        appendAndReplicate(entries, now, &output)
         leadership?.startTimingLeaseHolders(at: now)
         planMarks(forClientsAt: origins)
     }
 
     /// Appends new entries to the log, and sends them to the followers without waiting for the local write. The leader's own vote counts
     /// only once that write is synced.
-    private mutating func append(_ entries: [SlottedEntry], _ now: Instant, _ output: inout Output) {
+    private mutating func appendAndReplicate(_ entries: [SlottedEntry], _ now: Instant, _ output: inout Output) {
         acceptor.acceptOwn(entries, into: &log)
         writeAcceptance(of: entries, now, &output)
         for index in leadership?.followers.indices ?? 0..<0 { replicate(to: index, now, &output) }
@@ -46,7 +46,7 @@ extension Group {
 
     /// Sends a follower the entries that it lacks, as far as its window allows. A silent follower gets only heartbeats until it replies.
     mutating func replicate(to index: Int, _ now: Instant, _ output: inout Output) {
-        guard let first = leadership?.first, let last = leadership?.last,
+        guard let first = leadership?.firstSlot, let last = leadership?.lastProposedSlot,
             leadership?.followers[index].hasGoneSilent(at: now, settings) == false
         else { return }
         leadership?.followers[index].window.resume(from: max(log.start, first), at: now)
@@ -60,10 +60,10 @@ extension Group {
     @discardableResult
     private func sendEntries(from slot: Slot, through last: Slot? = nil, to index: Int, _ output: inout Output) -> [Entry] {
         guard let leadership else { return [] }
-        let entries = log.entries(from: slot, through: last ?? leadership.last, byteLimit: settings.messageBytesMax)
+        let entries = log.entries(from: slot, through: last ?? leadership.lastProposedSlot, byteLimit: settings.messageBytesMax)
         invariant(entries.first?.ballot == leadership.ballot, "a leader proposes what it has accepted under its own ballot")
         let message = Accept(
-            ballot: leadership.ballot, ballotFirstSlot: leadership.first, chosenUpTo: chosenUpTo, first: slot, entries: entries)
+            ballot: leadership.ballot, ballotFirstSlot: leadership.firstSlot, chosenUpTo: chosenUpTo, first: slot, entries: entries)
         send(.accept(message), to: leadership.followers[index].node, &output)
         return entries
     }
@@ -78,7 +78,7 @@ extension Group {
     }
 
     mutating func record(_ acknowledgement: Acknowledgement, of memberID: MemberID, at index: Int, _ now: Instant) {
-        guard let first = leadership?.first, acknowledgement.ballot == leadership?.ballot else { return }
+        guard let first = leadership?.firstSlot, acknowledgement.ballot == leadership?.ballot else { return }
         leadership?.followers[index].window.acknowledge(upTo: acknowledgement.upTo, in: log, settings, at: now)
         // Remember the acknowledgement, to detect a later rollback of its sender, only if it covers a slot proposed under this ballot.
         // Otherwise the sender may have stored nothing.
@@ -88,9 +88,10 @@ extension Group {
     /// Resends only the first message that the follower lacks, since the later ones may have arrived.
     private mutating func resendAfterGap(after slot: Slot, _ index: Int, _ now: Instant, _ output: inout Output) {
         guard let current = leadership, slot == current.followers[index].acknowledged else { return }
-        let first = max(slot.next, log.start, current.first)
+        let first = max(slot.next, log.start, current.firstSlot)
         let bytes = log[first]?.byteCount ?? 0
-        guard first <= current.last, leadership?.followers[index].window.tryBeginGapResend(entryBytes: bytes, settings, at: now) == true
+        guard first <= current.lastProposedSlot,
+            leadership?.followers[index].window.tryBeginGapResend(entryBytes: bytes, settings, at: now) == true
         else {
             return
         }
@@ -123,7 +124,7 @@ extension Group {
     /// The highest slot that a quorum has acknowledged. Only acknowledgements whose `MemberID` is a voter in the configuration count.
     func acknowledgedByQuorum(of configuration: Configuration) -> Slot {
         guard let leadership else { return .none }
-        let own = durability.acknowledgement.ballot == leadership.ballot ? durability.acknowledgement.upTo : leadership.first.previous
+        let own = durability.acknowledgement.ballot == leadership.ballot ? durability.acknowledgement.upTo : leadership.firstSlot.previous
         var acknowledged = leadership.followers.filter { configuration.isVoter($0.memberID) }.map(\.acknowledged)
         if configuration.isVoter(identity.memberID) { acknowledged.append(own) }
         acknowledged.sort(by: >)
@@ -136,15 +137,17 @@ extension Group {
     mutating func advanceChosen(_ now: Instant, _ output: inout Output) {
         guard let leadership else { return }
         while true {
-            var end = min(acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next)), leadership.acknowledgedByLeaseHolders)
+            var end = min(acknowledgedByQuorum(of: chosen.configurationGoverning(chosenUpTo.next)), leadership.acknowledgedByLeaseHolders)
             if let last = chosen.lastSlot(governedWith: chosenUpTo.next) { end = min(end, last) }
             guard end > chosenUpTo else { return }
             invariant(end <= chosenUpTo.advanced(by: settings.alpha), "no slot is proposed before its configuration is known")
             choose(upTo: end, now)
-            if let slot = chosen.configurations.last?.slot, slot >= leadership.first {
+            if let slot = chosen.configurations.last?.slot, slot >= leadership.firstSlot {
                 return restartPhaseOne(.newConfiguration, now, &output)
             }
-            if leadership.ownEntrySlot == nil, chosenUpTo == leadership.last { return restartPhaseOne(.windowFull, now, &output) }
+            if leadership.ownEntrySlot == nil, chosenUpTo == leadership.lastProposedSlot {
+                return restartPhaseOne(.windowFull, now, &output)
+            }
         }
     }
 

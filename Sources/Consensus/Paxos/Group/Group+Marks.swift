@@ -6,7 +6,7 @@ extension Group {
     var mayMarkOrGrantReads: Bool { isReadable && level >= .floor && !isChangeInFlight }
 
     /// The highest slot that any replica may regard as chosen. Valid while this replica holds the leader's lease or a read lease.
-    package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.lease == nil ? .none : acceptor.upTo)) }
+    package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.readLease == nil ? .none : acceptor.acceptedUpTo)) }
 
     /// The entries after `slot` that this replica does not know to be chosen, although another replica may (see `horizon`).
     package func unchosenEntries(after slot: Slot) -> [SlottedEntry] {
@@ -27,19 +27,18 @@ extension Group {
         guard otherVotesNeeded == 1 || current.hasReadLeaseHolders else { return }
         for (index, follower) in current.followers.enumerated() where canLead(follower) {
             if follower.readLeaseState.holdsLease || nodes.contains(follower.node) {
-                leadership?.followers[index].awaitedMark = current.last
+                leadership?.followers[index].awaitedMark = current.lastProposedSlot
             }
         }
     }
 
-    /// Sends the pending `Mark` messages, each of which lets a follower count votes itself. They cover only slots that the leader has
-    /// synced.
+    /// Sends the pending `Mark` messages, which let followers count votes themselves. They cover only slots that the leader has synced.
     mutating func sendMarks(backedBy durable: DurableClaim, _ output: inout Output) {
         guard leadership?.hasUnsentMarks == true, let current = leadership else { return }
         for (index, follower) in current.followers.enumerated() {
             guard let awaited = follower.awaitedMark else { continue }
             let mark = Mark(ballot: current.ballot, upTo: min(awaited, durability.acknowledgement.upTo), leaseHolders: current.leaseHolders)
-            leadership?.mark(upTo: mark.upTo, for: index)
+            leadership?.recordMarkSent(upTo: mark.upTo, for: index)
             send(.mark(mark), backedBy: durable, to: follower.node, &output)
         }
     }
@@ -62,6 +61,6 @@ extension Group {
     mutating func learnEarly(_ now: Instant) {
         let own = durability.acknowledgement
         guard acceptor.markedUpTo > chosenUpTo, own.ballot == acceptor.ballot, !isChangeInFlight, let configuration else { return }
-        learn(chosenUpTo: acceptor.earlyLearner.chosenUpTo(own: own.upTo, of: identity.node, in: configuration), now)
+        learnChosenIndex(upTo: acceptor.earlyLearner.chosenUpTo(own: own.upTo, of: identity.node, in: configuration), now)
     }
 }

@@ -20,7 +20,7 @@ extension Group {
     mutating func tickConfiguration(_ now: Instant, _ output: inout Output) {
         guard let current = leadership, current.isStable, proposalCapacity > 0, let newest = chosen.configurations.last else { return }
         if isConfigurationPending {
-            return proposeNoOperations(after: current.last, upTo: newest.slot.advanced(by: settings.alpha - 1), now, &output)
+            return proposeNoOperations(after: current.lastProposedSlot, upTo: newest.slot.advanced(by: settings.alpha - 1), now, &output)
         }
         // Keep replicating to a removed member until it falls silent, since it learns of its removal from the log.
         if current.followers.contains(where: { !chosen.isMember($0.memberID) }) {
@@ -30,9 +30,9 @@ extension Group {
         }
         if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
         guard let learner = newest.configuration.nextLearner, !isChangeInFlight else { return }
-        let next = newest.configuration.next(with: Configuration.Member(learner.memberID))
+        let next = newest.configuration.replacingMember(with: Configuration.Member(learner.memberID))
         // If promoting the learner does not enlarge the quorum, no write will wait for it, so it only has to be up to date right now.
-        guard hasCaughtUp(learner, now) || next.quorum == newest.configuration.quorum && isCurrent(learner, now) else { return }
+        guard hasCaughtUp(learner, now) || next.quorum == newest.configuration.quorum && isNearlyCaughtUp(learner, now) else { return }
         output.notices.append(.promotes(learner.node))
         propose([.configuration(next)], now, &output)
     }
@@ -54,7 +54,7 @@ extension Group {
     /// The feature level to raise the group to, or nil. Normally every member must have reported that it supports that level. Two levels
     /// need no report: `floor`, since older releases can't connect, and the level that the first members reported during the bootstrap.
     func nextFeatureLevel(_ now: Instant) -> FeatureLevel? {
-        let certain = max(.floor, chosen.newest?.number == 1 ? chosen.firstLevel : .floor)
+        let certain = max(.floor, chosen.newestConfiguration?.number == 1 ? chosen.firstLevel : .floor)
         if level < certain { return certain }
         guard leadership?.isStable == true, let supported = leadership?.levelSupportedByAll(at: now, settings) else { return nil }
         return supported > level ? supported : nil
@@ -64,11 +64,13 @@ extension Group {
 
     mutating func proposeReplacement(of node: NodeID, _ now: Instant, _ output: inout Output) -> ReplacementAnswer {
         guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
-        guard let newest = chosen.newest, newest.member(node) != nil, node != identity.node else { return .refused(.isLeaderOrNotMember) }
+        guard let newest = chosen.newestConfiguration, newest.member(node) != nil, node != identity.node else {
+            return .refused(.isLeaderOrNotMember)
+        }
         guard let newcomer = peers.newcomer(at: node) else { return .refused(.hasNoNewcomer) }
         guard newcomer.level >= level else { return .refused(.isTooOld(for: level)) }
         // Remove the lost member's vote now. Otherwise the quorum would still count it while the learner catches up.
-        let next = newest.next(with: Configuration.Member(newcomer.memberID, isVoter: false))
+        let next = newest.replacingMember(with: Configuration.Member(newcomer.memberID, isVoter: false))
         // Every quorum has to include a full replica, both while the newcomer is a learner and once it votes.
         guard !next.members.hasWitnessQuorum, !next.members.filter(\.isVoter).hasWitnessQuorum else { return .refused(.tooManyWitnesses) }
         // Replace only a member that has fallen silent, so that a live one is not replaced by mistake. Silence does not prove that it is
@@ -94,7 +96,7 @@ extension Group {
     }
 
     private func refusal(ofMembers nodes: [NodeID]) -> ReplacementRefusal? {
-        guard leadership?.isStable == true, let newest = chosen.newest else { return .doesNotLead }
+        guard leadership?.isStable == true, let newest = chosen.newestConfiguration else { return .doesNotLead }
         guard level >= .floor else { return .changeInFlight }
         let missing = nodes.filter { newest.member($0) == nil }
         let newcomers = missing.compactMap { peers.newcomer(at: $0) }
@@ -106,7 +108,7 @@ extension Group {
 
     /// Adds the newcomers as learners. Once they have caught up, one configuration makes them voters and removes the unwanted members.
     private mutating func changeMembers(to nodes: [NodeID], _ now: Instant, _ output: inout Output) {
-        guard let newest = chosen.newest, !isChangeInFlight else { return }
+        guard let newest = chosen.newestConfiguration, !isChangeInFlight else { return }
         // A learner's directory may have been deleted before the leader added it. It would never catch up, so replace it.
         for learner in newest.members where !learner.isVoter && nodes.contains(learner.node) {
             if case .proposed = proposeReplacement(of: learner.node, now, &output) { return }
@@ -150,9 +152,9 @@ extension Group {
             || leadership?.followers.contains { $0.memberID == member.memberID && $0.isStablyCaughtUp(at: now, settings) } ?? false
     }
 
-    private func isCurrent(_ learner: Configuration.Member, _ now: Instant) -> Bool {
+    private func isNearlyCaughtUp(_ learner: Configuration.Member, _ now: Instant) -> Bool {
         guard let leadership, let follower = leadership.followers.first(where: { $0.memberID == learner.memberID }) else { return false }
-        return follower.hasReplied(within: settings.heartbeatInterval * 4, at: now) && follower.acknowledged >= leadership.first
+        return follower.hasReplied(within: settings.heartbeatInterval * 4, at: now) && follower.acknowledged >= leadership.firstSlot
             && follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha / 4
     }
 
@@ -161,7 +163,7 @@ extension Group {
         guard follower.isStablyCaughtUp(at: now, settings), let since = follower.caughtUpSince else { return false }
         // A learner has caught up if it lacks few slots, or has kept pace for a long time. Under steady writes, a distant learner always
         // lacks a round trip's worth of slots.
-        return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8
+        return follower.acknowledged.distance(to: leadership.lastProposedSlot) <= settings.alpha / 8
             || now - since >= settings.stableTimeBeforeHandover * 4
     }
 
@@ -175,7 +177,7 @@ extension Group {
 
     mutating func tickMembershipCheck(_ now: Instant, _ output: inout Output) {
         guard now >= membershipCheckDueAt else { return }
-        election.extend(from: now)
+        election.restartTimeout(from: now)
         election.forgetLeader()
         for memberID in otherMemberIDs { introduce(to: memberID.node, wantsAnswer: true, &output) }
     }
@@ -183,7 +185,8 @@ extension Group {
     /// Whether this replica knows that the group has removed it, and no longer needs its files.
     package var isRemovedFromGroup: Bool {
         guard rollbackReporter == nil else { return false }
-        return isBootstrapped ? !chosen.isMember(identity.memberID) && chosen.newest?.member(identity.node) == nil : bootstrap.isExcluded
+        return isBootstrapped
+            ? !chosen.isMember(identity.memberID) && chosen.newestConfiguration?.member(identity.node) == nil : bootstrap.isExcluded
     }
 }
 
@@ -192,7 +195,7 @@ extension Configuration {
     fileprivate var nextLearner: Member? { members.first { !$0.isVoter && !(members.filter(\.isVoter) + [$0]).hasWitnessQuorum } }
 
     /// The next configuration, in which this member replaces the current one of its node.
-    fileprivate func next(with member: Member) -> Configuration {
+    fileprivate func replacingMember(with member: Member) -> Configuration {
         Configuration(number: number + 1, members: members.map { $0.node == member.node ? member : $0 })
     }
 }

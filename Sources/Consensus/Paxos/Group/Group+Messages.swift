@@ -13,7 +13,8 @@ extension Group {
     private func transmit(_ message: Message, to node: NodeID, _ output: inout Output) {
         let peer = peers[node]
         let receiver = ReplicaIdentity(node: node, incarnation: peer?.incarnation ?? .unknown, boot: peer?.boot ?? .unknown)
-        output.messages.append(Envelope(from: identity, to: receiver, configuration: chosen.newest?.number ?? 0, message: message))
+        output.messages.append(
+            Envelope(from: identity, to: receiver, configuration: chosen.newestConfiguration?.number ?? 0, message: message))
     }
 
     /// Whether to handle an envelope: it must be addressed to this incarnation and boot, and come from a sender whose messages count.
@@ -22,7 +23,7 @@ extension Group {
         guard envelope.to.node == identity.node, sender.node != identity.node, sender.incarnation != .unknown,
             !detectRollback(envelope, now, &output)
         else { return false }
-        let newest = peers.newerConfiguration ?? chosen.newest
+        let newest = peers.newerConfiguration ?? chosen.newestConfiguration
         let isKnown = chosen.isMember(sender.memberID) || peers.newerConfiguration?.names(sender.memberID) ?? false
         // Accept messages from a member that has been replaced, since open slots may still need its votes. Replies still go to the new
         // incarnation on that node.
@@ -82,7 +83,7 @@ extension Group {
         guard now >= handshakeDueAt else { return }
         peers.removeAll(except: otherMemberIDs.map(\.node))
         nextIntroductionAt = now + handshake.retryInterval(at: now, settings)
-        for peer in peers.all where !peer.hasAnswered { introduce(to: peer.node, wantsAnswer: true, &output) }
+        for peer in peers.peerList where !peer.hasAnswered { introduce(to: peer.node, wantsAnswer: true, &output) }
     }
 
     // MARK: Peers' starts
@@ -92,7 +93,7 @@ extension Group {
     private mutating func validateEnvelope(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) -> Bool {
         let sender = envelope.from
         // Until it is bootstrapped, a replica does not know the members, so it accepts any sender as a peer.
-        if !isBootstrapped { peers.include([sender.node]) }
+        if !isBootstrapped { peers.addPeers([sender.node]) }
         guard let known = peers[sender.node] else { return false }
         if envelope.to.boot == identity.boot {
             if message.rememberedVotes != nil { peers.markAnswered(sender.node) }
@@ -119,7 +120,7 @@ extension Group {
 
     mutating func handleDurablePeerBoot(_ replica: ReplicaIdentity, _ now: Instant, _ output: inout Output) {
         guard peers.finishStoringBoot(replica) else { return }
-        if replica.node == preferredLeader { backoff.forgetHandovers() }
+        if replica.node == preferredLeader { leadershipBackoff.forgetHandovers() }
         introduce(to: replica.node, wantsAnswer: false, &output)
         scheduleEarlyHeartbeat(now)
     }

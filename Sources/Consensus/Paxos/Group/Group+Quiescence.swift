@@ -17,7 +17,7 @@ extension Group {
         guard let quiescence else { return nil }
         guard case .leads(let since) = quiescence else { return .distantFuture }
         let end = since + settings.quiescenceDurationMax - settings.quiescenceDurationMax / 64 * Int64(identity.incarnation.rawValue % 32)
-        return backoff.nextHandoverAt > since ? min(end, backoff.nextHandoverAt) : end
+        return leadershipBackoff.nextHandoverAt > since ? min(end, leadershipBackoff.nextHandoverAt) : end
     }
 
     /// If the group is idle, offers its followers to stop the heartbeats (quiescence), and returns the group's ID in the node's shared
@@ -47,19 +47,19 @@ extension Group {
 
     /// Whether the group is idle: its leader has nothing to do but send heartbeats.
     private func isIdleForQuiescence(_ now: Instant) -> Bool {
-        guard let leadership, leadership.isStable, appliedUpTo == leadership.last, durability.unsyncedSince == nil, hasFreeSpace,
+        guard let leadership, leadership.isStable, appliedUpTo == leadership.lastProposedSlot, durability.unsyncedSince == nil,
+            hasFreeSpace,
             leadership.hasSentNoEntries(for: settings.quiescenceThreshold, at: now), isLeaseRecent(now), !isConfigurationPending,
             now >= memberRequest?.expiresAt ?? now, nextFeatureLevel(now) == nil
         else { return false }
         return leadership.followers.allSatisfy { follower in
-            let isCurrent = follower.acknowledged == leadership.last && follower.appliedUpTo == leadership.last
-            let isPreferred = follower.node == preferredLeader && !hasSlowerDisk(follower) && now >= backoff.nextHandoverAt
+            let isCurrent = follower.acknowledged == leadership.lastProposedSlot && follower.appliedUpTo == leadership.lastProposedSlot
+            let isPreferred = follower.node == preferredLeader && !hasSlowerDisk(follower) && now >= leadershipBackoff.nextHandoverAt
             let isFaster = hasFasterDisk(follower) || wouldRelieveStarvation(follower, now)
             let mayTakeOver = canLead(follower) && (isPreferred || follower.betterConnectedSince != nil || isFaster)
             guard isVoter(follower) else { return false }
             if isSilent(follower, now) { return !follower.readLeaseState.holdsLease }
-            // Do not become quiescent while a read lease has yet to be granted or ended, since shared heartbeats can only renew read
-            // leases.
+            // Don't become quiescent while a read lease has yet to be granted or ended, since shared heartbeats can only renew read leases.
             return isCurrent && !mayTakeOver && follower.readLeaseState.holdsLease == shouldHoldLease(follower)
         }
     }
@@ -72,8 +72,7 @@ extension Group {
 }
 
 extension Input {
-    /// Whether this input wakes a quiescent group. All inputs do, except ticks and the messages that arrive while a group becomes
-    /// quiescent.
+    /// Whether this input wakes a quiescent group. All do, except ticks and the messages that arrive while a group becomes quiescent.
     var endsQuiescence: Bool {
         switch self {
         case .ticked: false

@@ -4,20 +4,19 @@ extension Group {
     package var leaseHolders: [NodeID] { leadership?.leaseHolders ?? [] }
 
     mutating func setReadMode(_ reads: ReadMode) {
-        if reads == .quorum { acceptor.lease = nil }
+        if reads == .quorum { acceptor.readLease = nil }
         settings.reads = reads
     }
 
     // MARK: The leader
 
-    /// Whether the follower should get a read lease once it keeps up. It must be connected by stream, or it could not receive large
-    /// entries.
+    /// Whether the follower should get a read lease once it keeps up. It needs a stream connection to receive large entries.
     func shouldHoldLease(_ follower: Follower) -> Bool {
         settings.reads == .everywhere && canLead(follower) && connectedPeers.contains(follower.node) && !hasSlowerDisk(follower)
     }
 
     mutating func renewReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
-        guard settings.reads == .everywhere, let follower = leadership?.followers[index], let last = leadership?.last,
+        guard settings.reads == .everywhere, let follower = leadership?.followers[index], let last = leadership?.lastProposedSlot,
             shouldHoldLease(follower), follower.isCurrent, mayMarkOrGrantReads
         else { return }
         switch leadership?.followers[index].readLeaseState.decideOnLease(
@@ -46,14 +45,14 @@ extension Group {
     mutating func recordReadLease(at index: Int, until end: Instant) {
         guard let ballot = leads else { return }
         let horizon: Slot = horizon
-        leadership?.followers[index].readLeaseState.grant(until: end, horizon: horizon)
-        grant.extend(for: ballot, until: end)
+        leadership?.followers[index].readLeaseState.recordGrant(until: end, horizon: horizon)
+        grantedLease.extend(for: ballot, until: end)
     }
 
     /// Ends the read leases that must have expired, so that writes no longer wait for their holders.
     mutating func expireReadLeases(_ now: Instant, _ output: inout Output) {
         guard now >= leadership?.firstReadLeaseEnd ?? .distantFuture, let followers = leadership?.followers else { return }
-        let acknowledged = acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next))
+        let acknowledged = acknowledgedByQuorum(of: chosen.configurationGoverning(chosenUpTo.next))
         for (index, follower) in followers.enumerated() where now >= follower.readLeaseState.endsAt ?? .distantFuture {
             leadership?.followers[index].readLeaseState.endExpiredLease(hasHeldUpWrites: follower.acknowledged < acknowledged, at: now)
         }
@@ -66,21 +65,22 @@ extension Group {
         guard message.ballot == promised, message.ballot == acceptor.ballot, message.ballot.node == envelope.from.node else { return }
         guard settings.usesLeases, message.probe <= now, message.probe >= freshness.notBefore ?? message.probe else { return }
         guard envelope.configuration == configuration?.number, !isChangeInFlight else { return }
-        guard acceptor.upTo >= message.requiredSlot, chosenUpTo.next >= acceptor.first else { return }
+        guard acceptor.acceptedUpTo >= message.requiredSlot, chosenUpTo.next >= acceptor.ballotFirstSlot else { return }
         let end = message.probe + message.lease
-        acceptor.lease = HeldReadLease(since: acceptor.lease?.since ?? message.probe, endsAt: max(acceptor.lease?.endsAt ?? end, end))
+        acceptor.readLease = HeldReadLease(
+            firstGrantProbe: acceptor.readLease?.firstGrantProbe ?? message.probe, endsAt: max(acceptor.readLease?.endsAt ?? end, end))
     }
 
     /// When this follower's read lease ends. Nil if it has none, or no table to read.
     var readLeaseEnd: Instant? {
-        guard let lease = acceptor.lease, isBootstrapped, catchUp.snapshot == nil, table.hasReplayedLog else { return nil }
+        guard let lease = acceptor.readLease, isBootstrapped, catchUp.snapshot == nil, table.hasReplayedLog else { return nil }
         return lease.endsAt
     }
 
     /// If this follower holds a read lease, sends its acknowledgement directly to the other followers, which wait for it. Going through the
     /// leader would take half a round trip longer.
     func shareAcknowledgement(_ message: Accepted, backedBy durable: DurableClaim, _ output: inout Output) {
-        guard acceptor.lease != nil else { return }
+        guard acceptor.readLease != nil else { return }
         for memberID in otherMemberIDs where memberID.node != acceptor.ballot.node && !memberID.incarnation.isWitness {
             send(.accepted(message), backedBy: durable, to: memberID.node, &output)
         }

@@ -73,7 +73,7 @@ extension Group {
         invariant(end >= snapshot.slot, "rows are applied after a snapshot, not before it")
         candidacy = nil
         catchUp.cancelFetch()
-        for adopted in chosen.install(snapshot) { peers.include(adopted.configuration) }
+        for adopted in chosen.install(snapshot) { peers.addPeers(adopted.configuration) }
         settings.alpha = chosen.alpha
         durability.snapshotInstalled(upTo: end, chosenUpTo: chosenUpTo)
         table.advance(to: end, at: now)
@@ -91,7 +91,7 @@ extension Group {
     /// Makes a learner a member after its first snapshot. A voter that lost its state must not rejoin, so it stays a non-member.
     private mutating func finishJoining(as membership: Membership, _ now: Instant, _ output: inout Output) {
         guard membership.stage == .bootstrapped, stage == .notMember, !durability.isStagePending else { return }
-        guard let member = chosen.newest?.member(identity.node), member.memberID == identity.memberID, !member.isVoter else {
+        guard let member = chosen.newestConfiguration?.member(identity.node), member.memberID == identity.memberID, !member.isVoter else {
             return enter(.notMember, genesis: membership.genesis, now, &output)
         }
         bootstrap.membership = membership

@@ -11,13 +11,12 @@ extension Group {
     /// Since when the table has had entries to apply without making progress. Nil if it has none.
     package var tableBusySince: Instant? { table.busySince }
     package var level: FeatureLevel { chosen.level }
-    package var configuration: Configuration? { chosen.newest }
+    package var configuration: Configuration? { chosen.newestConfiguration }
     package var isHandingOver: Bool { leadership?.handover != nil }
-    /// The last slot that holds an entry.
     package var lastSlot: Slot { max(log.last, chosenUpTo) }
     package var leads: Ballot? { leadership?.ballot }
     package var leader: NodeID? { leads != nil ? identity.node : election.leader }
-    package var hasUnchosenProposals: Bool { leadership.map { chosenUpTo < $0.last } ?? false }
+    package var hasUnchosenProposals: Bool { leadership.map { chosenUpTo < $0.lastProposedSlot } ?? false }
     /// Whether a chosen configuration does not govern all open slots yet.
     package var isConfigurationPending: Bool { chosen.activeConfigurations.count > 1 }
     /// The nodes that have yet to answer before the group can be bootstrapped.
@@ -27,12 +26,12 @@ extension Group {
     /// The lagging follower for whose sake this leader throttles writes. Nil if it does not throttle.
     package var followerCausingThrottle: NodeID? { leadership?.followerCausingThrottle }
     /// The factor by which this replica has lengthened its timeouts after its own failures. The whole node's back-off is not included.
-    package func ownBackoffFactor(at now: Instant) -> Int64 { backoff.timeoutFactor(at: now) }
+    package func ownBackoffFactor(at now: Instant) -> Int64 { leadershipBackoff.timeoutFactor(at: now) }
 
     /// How much longer this leader postpones a handover to the preferred leader. Nil unless it has backed off.
     package func handoverDelay(at now: Instant) -> TimeSpan? {
-        guard leads != nil, preferredLeader ?? identity.node != identity.node, now < backoff.nextHandoverAt else { return nil }
-        return backoff.nextHandoverAt - now
+        guard leads != nil, preferredLeader ?? identity.node != identity.node, now < leadershipBackoff.nextHandoverAt else { return nil }
+        return leadershipBackoff.nextHandoverAt - now
     }
 
     /// The peer that detected that this replica's directory was rolled back to an older copy, if any.
@@ -64,12 +63,12 @@ extension Group {
 
     private var readBallot: Ballot? { isReadable || readLeaseEnd != nil ? promised : nil }
 
-    private var mayClientsAwaitApply: Bool { leads != nil || acceptor.lease != nil || acceptor.markedUpTo > appliedUpTo }
+    private var mayClientsAwaitApply: Bool { leads != nil || acceptor.readLease != nil || acceptor.markedUpTo > appliedUpTo }
 
     /// Whether the leader's own vote would complete a quorum for a slot that is not known to be chosen.
     private var ownVoteCompletesQuorum: Bool {
         guard let leadership else { return false }
-        let configuration = chosen.governing(chosenUpTo.next)
+        let configuration = chosen.configurationGoverning(chosenUpTo.next)
         return leadership.followers.count { $0.acknowledged > chosenUpTo && configuration.isVoter($0.memberID) } >= configuration.quorum - 1
     }
 
@@ -84,7 +83,7 @@ extension Group {
         GroupLoad(
             unappliedSlotCount: unappliedCount, open: chosenUpTo.distance(to: lastSlot),
             retainedEntryCount: max(0, log.start.distance(to: appliedUpTo.next)),
-            logBytes: log.byteCount, unchosenSlotCount: leadership.map { chosenUpTo.distance(to: $0.last) } ?? 0,
+            logBytes: log.byteCount, unchosenSlotCount: leadership.map { chosenUpTo.distance(to: $0.lastProposedSlot) } ?? 0,
             outOfOrderAcceptCount: acceptor.outOfOrderAccepts.count, outOfOrderBytes: acceptor.outOfOrderBytes,
             bytesInFlight: leadership?.followers.map(\.window.bytesInFlight).max() ?? 0, pendingClaims: durability.pendingCount)
     }
@@ -99,7 +98,6 @@ extension Group {
         } ?? []
     }
 
-    /// The followers that have answered this leader since that moment.
     package func followers(heardSince moment: Instant) -> [NodeID] {
         leadership?.followers.compactMap { follower in follower.repliedAt.flatMap { $0 >= moment ? follower.node : nil } } ?? []
     }

@@ -5,8 +5,7 @@ extension Group {
 
     // MARK: Log retention
 
-    /// The last slot that this replica has durably stored and applied, so that it will never fetch it again. Nil in a group without
-    /// witnesses.
+    /// The last slot that this replica has durably stored and applied, and so will never fetch it again. Nil in a group without witnesses.
     var storedUpTo: Slot? { hasWitnesses ? min(durability.syncedChosenIndex, appliedUpTo) : nil }
 
     /// The last slot that every full (non-witness) replica has durably stored. All members keep the later slots in their logs, since a
@@ -32,7 +31,7 @@ extension Group {
     package func logStart(for node: NodeID, atLeast: Slot, isLogFull: Bool) -> LogStart? {
         // The witness's log must not start before the configuration that gave it its current role. From an earlier one, a voter that lost
         // its state could wrongly rejoin as a learner.
-        guard isBootstrapped, let member = chosen.newest?.member(node), member.isWitness,
+        guard isBootstrapped, let member = chosen.newestConfiguration?.member(node), member.isWitness,
             let admission = chosen.configurations.first(where: { $0.configuration.members.contains(member) })
         else { return nil }
         let stored = knownStoredIndexes.filter { !isLogFull || $0 >= atLeast }.min() ?? chosenUpTo
@@ -49,7 +48,7 @@ extension Group {
     /// When a witness announces its chosen index, unless a leader contacts it first.
     var witnessAnnouncementDueAt: Instant {
         guard isWitness, quiescence == nil, isVoter else { return .distantFuture }
-        return max(max(election.lastContactAt, lastWitnessAnnouncementAt) + settings.electionTimeout, grant.endsAt)
+        return max(max(election.lastContactAt, lastWitnessAnnouncementAt) + settings.electionTimeout, grantedLease.endsAt)
             + settings.electionJitter
     }
 

@@ -54,8 +54,8 @@ extension Group {
         if let index = receipt.chosenUpTo, hasWitnesses { durability.chosenIndexSynced(upTo: index) }
         if let time = receipt.syncTime { record(syncTime: time, now, &output) }
         var accepted: DurableClaim?
-        for durable in durability.release(receipt, at: now) {
-            durability.advance(by: durable, acceptingAt: acceptor.ballot)
+        for durable in durability.takeSyncedClaims(receipt, at: now) {
+            durability.extendDurableLog(by: durable, acceptingAt: acceptor.ballot)
             switch durable.claim {
             case .prepare(let ballot): handleDurableBallot(ballot, durable, now, &output)
             case .promise(let ballot, let candidate, let from): sendPromise(ballot, to: candidate, from: from, backedBy: durable, &output)
@@ -78,7 +78,7 @@ extension Group {
         while chosenUpTo < slot {
             let entry = log.chosenEntry(at: chosenUpTo.next)
             chosen.append(entry)
-            if case .configuration(let configuration) = entry.content { peers.include(configuration) }
+            if case .configuration(let configuration) = entry.content { peers.addPeers(configuration) }
         }
         settings.alpha = chosen.alpha
         durability.chosenIndexAdvanced(at: now)

@@ -33,11 +33,11 @@ package struct Group: Hashable, Sendable {
 
     // Leadership.
     var election: ElectionTimer
-    var backoff = LeadershipBackoff()
+    var leadershipBackoff = LeadershipBackoff()
     var candidacy: Candidacy?
     var leadership: Leadership?
     var quiescence: Quiescence?
-    var grant: LeaseGrant
+    var grantedLease: LeaseGrant
     var freshness = Freshness()
     var lastWitnessAnnouncementAt = Instant.zero
 
@@ -82,11 +82,10 @@ package struct Group: Hashable, Sendable {
         let isPreferred = preferredLeader.map { $0 == state.identity.node }
         election = ElectionTimer(
             earlierProcessesEndedBy: earlierProcessesEndedBy, isPreferred: isPreferred, random: random, settings, at: now)
-        grant = LeaseGrant(boot: identity.boot, earlierProcessesEndedBy: earlierProcessesEndedBy, settings: settings)
-        // The handshake waits for silent peers until any lease granted before the restart has expired. Nothing can be promised earlier
-        // anyway.
-        handshake = Handshake(state: state, timesOutAt: grant.endsAt)
-        for open in chosen.activeConfigurations { peers.include(open.configuration) }
+        grantedLease = LeaseGrant(boot: identity.boot, earlierProcessesEndedBy: earlierProcessesEndedBy, settings: settings)
+        // The handshake waits for silent peers until leases from before the restart have expired. Nothing can be promised earlier anyway.
+        handshake = Handshake(state: state, timesOutAt: grantedLease.endsAt)
+        for open in chosen.activeConfigurations { peers.addPeers(open.configuration) }
         if appliedUpTo < chosenUpTo { catchUp.awaitSnapshot(atLeast: max(state.compactedUpTo, appliedUpTo.next), at: now) }
     }
 
@@ -94,7 +93,7 @@ package struct Group: Hashable, Sendable {
     /// - Parameter nodeStarvation: see `Settings.starvationFactor`.
     package mutating func step(_ input: Input, at now: Instant, nodeBackoff: Int64 = 1, nodeStarvation: Int64 = 1) -> Output {
         settings.starvationFactor = nodeStarvation
-        settings.backoff = max(nodeBackoff, backoff.timeoutFactor(at: now))
+        settings.timeoutBackoffFactor = max(nodeBackoff, leadershipBackoff.timeoutFactor(at: now))
         var output = Output()
         if quiescence != nil || leadership?.offersQuiescenceSince != nil, input.endsQuiescence { endQuiescence() }
         switch input {

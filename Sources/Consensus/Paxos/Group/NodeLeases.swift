@@ -91,7 +91,7 @@ package struct NodeLeases: Hashable, Sendable {
             ledGroups[number] = LedGroup(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
         case .follows(let leader, let heartbeatID):
             followedGroups[number] = FollowedGroup(
-                leader: leader, heartbeatID: heartbeatID, lastContactAt: group.election.lastContactAt, readLease: group.acceptor.lease,
+                leader: leader, heartbeatID: heartbeatID, lastContactAt: group.election.lastContactAt, readLease: group.acceptor.readLease,
                 wakesWhenStarvationEnds: group.preferredLeader == group.identity.node && group.settings.starvationFactor > 1)
         }
     }
@@ -118,9 +118,9 @@ package struct NodeLeases: Hashable, Sendable {
             group.recordFreshness(asOf: quorumConfirmedAt)
         }
         guard let entry = followedGroups[number] else { return }
-        group.grant.extend(for: group.election.leaderBallot, until: entry.grantedUntil)
-        group.election.extend(from: entry.lastContactAt)
-        group.acceptor.lease = entry.readLease
+        group.grantedLease.extend(for: group.election.leaderBallot, until: entry.grantedUntil)
+        group.election.restartTimeout(from: entry.lastContactAt)
+        group.acceptor.readLease = entry.readLease
         if let probe = entry.echoedProbe { group.recordFreshness(asOf: probe) }
     }
 
@@ -128,7 +128,7 @@ package struct NodeLeases: Hashable, Sendable {
 
     /// Call this once per heartbeat interval. `backoff` and `starvationFactor` are the factors of the whole node.
     package mutating func tick(at now: Instant, backoff: Int64 = 1, starvationFactor: Int64 = 1) -> Output {
-        settings.backoff = backoff
+        settings.timeoutBackoffFactor = backoff
         guard now >= trustsLeasesFrom else { return Output(wake: (Array(ledGroups.keys) + followedGroups.keys).sorted()) }
         var output = Output()
         var named: [NodeID: GroupSet] = [:]
@@ -156,7 +156,7 @@ package struct NodeLeases: Hashable, Sendable {
         let grants = renewReadLeases(in: withHolders)
         output.messages = named.sorted { $0.key < $1.key }.map { node, groups in
             let message = NodeHeartbeat(
-                sentAt: time(now), lease: settings.lease * backoff, groups: groups,
+                sentAt: processTime(now), lease: settings.lease * backoff, groups: groups,
                 echoedProbe: takeProbeToEcho(of: node, arrivedBefore: firstLeaseEnd), readGrants: grants[node])
             return (.heartbeat(message), node)
         }
@@ -193,7 +193,7 @@ package struct NodeLeases: Hashable, Sendable {
     /// Distrusts all current leases after the machine was paused, since the clock that measures them stood still.
     package mutating func machinePauseDetected(at now: Instant) { trustsLeasesFrom = now + settings.lease }
 
-    private func time(_ now: Instant) -> ProcessTime { ProcessTime(process: process, instant: now) }
+    private func processTime(_ now: Instant) -> ProcessTime { ProcessTime(process: process, instant: now) }
 
     // MARK: Messages
 
@@ -218,11 +218,11 @@ package struct NodeLeases: Hashable, Sendable {
             if let probe { entry.echoedProbe = max(entry.echoedProbe ?? probe, probe) }
             granted.insert(entry.heartbeatID.number)
             guard let probe, let grants = message.readGrants, grants.groups.contains(entry.heartbeatID.number), let held = entry.readLease,
-                probe > held.since
+                probe > held.firstGrantProbe
             else { return }
             entry.readLease?.endsAt = max(held.endsAt, probe + grants.lease)
         }
-        return NodeHeartbeatReply(sentAt: message.sentAt, groups: granted, probe: time(now))
+        return NodeHeartbeatReply(sentAt: message.sentAt, groups: granted, probe: processTime(now))
     }
 
     /// Renews the leases that a peer's reply grants. Returns the groups that have to wake, because their replica on that peer is no longer

@@ -20,7 +20,6 @@ package enum Input: Hashable, Sendable {
     case replacementWanted(NodeID)
     /// Asks the leader to change the group's members to these nodes, one change at a time. Ascending.
     case membersWanted([NodeID])
-    /// The given node has reported that it has no replica of the group.
     case hasNoReplica(NodeID)
     /// The disk's free space has fallen below its reserve, or risen above it again.
     case freeSpaceChanged(hasFreeSpace: Bool)

@@ -6,7 +6,6 @@ package struct InstalledSnapshot: Hashable, Sendable {
     package let stamp: Stamp
     /// The configurations chosen at or below `slot`. Old ones may be left out, but none that still decides a later slot.
     package let configurations: [ChosenConfiguration]
-    /// The settings chosen at or below `slot`.
     package let settings: [ChosenSettings]
     /// This replica's bootstrap stage after the installation. If the newest configuration lists it as a learner, it is now a member. If it
     /// is listed as a voter, it stays a non-member: it must have lost its earlier votes.

@@ -15,7 +15,6 @@ package enum Notice: Hashable, Sendable {
     case replacement(of: NodeID, ReplacementAnswer)
     /// The leader's answer to a request to change the members to these nodes. The refusal is nil if the change is in progress or done.
     case membersWanted([NodeID], ReplacementRefusal?)
-    /// The leader proposes these members.
     case changesMembers([Configuration.Member])
     /// Every member supports this feature level, so the leader proposes it.
     case raisesLevel(FeatureLevel)

@@ -19,7 +19,6 @@ package struct Output: Hashable, Sendable {
 package struct SnapshotNeed: Hashable, Sendable {
     /// The peer to ask first.
     package let peer: NodeID
-    /// The lowest slot that the snapshot may have.
     package let atLeast: Slot
     /// The last slot to replay from this replica's own ledger on top of the snapshot.
     package let replayThrough: Slot

@@ -30,8 +30,7 @@ package struct Settings: Hashable, Sendable {
     package var clockDriftPerMille: Int64 = 10
     /// The largest random time that is added to a follower's election timeout, so that two rarely become candidates simultaneously.
     package var electionJitter = TimeSpan.milliseconds(80)
-    /// How long a candidate waits for a quorum before it retries under a higher ballot. Each arriving promise or fetched batch extends
-    /// this.
+    /// How long a candidate waits for a quorum before it retries under a higher ballot. Arriving promises or fetched entries extend this.
     package var candidacyTimeout = TimeSpan.milliseconds(400)
     /// The longest round trip that elections adapt to. A candidate whose last attempt was answered too late waits up to this much longer.
     package var roundTripMax = TimeSpan.milliseconds(2000)
@@ -94,7 +93,7 @@ package struct Settings: Hashable, Sendable {
     /// Safety depends on neither this nor `throttlesWritesForCatchUp`, so the model checker turns both off.
     package var isBackoffEnabled = true
     /// The current multiplier of the timeouts with which a replica waits for its peers. It does not lengthen leases.
-    var backoff: Int64 = 1
+    var timeoutBackoffFactor: Int64 = 1
     /// How badly this node is starved of CPU. Normally 1, it grows each time the process stalls for longer than an election timeout.
     var starvationFactor: Int64 = 1
 
@@ -130,13 +129,13 @@ package struct Settings: Hashable, Sendable {
     }
 
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.
-    package var electionTimeout: TimeSpan { baseElectionTimeout * backoff }
+    package var electionTimeout: TimeSpan { baseElectionTimeout * timeoutBackoffFactor }
 
     var baseElectionTimeout: TimeSpan { grantDuration(for: lease) }
 
     /// The time that the back-off adds to each timeout. A group also stays quiescent for this long after its lease has expired: an
     /// overloaded node renews leases late because of its active groups' heartbeats, and waking more groups would add to those.
-    var backoffExtraTime: TimeSpan { baseElectionTimeout * (backoff - 1) }
+    var backoffExtraTime: TimeSpan { baseElectionTimeout * (timeoutBackoffFactor - 1) }
 
     /// The delay that a CPU-starved node reports to its leaders in place of its disk's sync time. Zero unless the node is starved.
     var starvationDelay: TimeSpan { baseElectionTimeout * (starvationFactor - 1) }
@@ -161,7 +160,7 @@ package struct Settings: Hashable, Sendable {
     var lateMessageWindow: TimeSpan { heartbeatInterval / 2 }
 
     /// A candidate repeats its requests this often.
-    var voteRetryInterval: TimeSpan { heartbeatInterval * 2 * backoff }
+    var voteRetryInterval: TimeSpan { heartbeatInterval * 2 * timeoutBackoffFactor }
 
     /// The most messages of entries that one fetch may ask for.
     var messagesPerFetchMax: Int { min(max(1, bytesInFlightMax / messageBytesMax), 64) }

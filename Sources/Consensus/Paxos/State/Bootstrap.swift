@@ -72,7 +72,6 @@ struct Bootstrap: Hashable, Sendable {
     var otherFirstMembers: [NodeID] { firstMembers.filter { $0 != identity.node } }
     var lowestMemberLevel: FeatureLevel { levelsByMember.values.min() ?? .v1 }
 
-    /// The nodes to send introductions to.
     var recipients: [NodeID] { otherFirstMembers + (asksAllNodes ? otherNodes.filter { !nodesWithoutReplica.contains($0) } : []) }
 
     /// Whether this replica also introduces itself to nodes that are not first members. The cluster file may assign an existing group to
@@ -127,8 +126,7 @@ struct Bootstrap: Hashable, Sendable {
         if stage == .ready, !isStagePending, isGenesisConfirmed { return (.bootstrapped, membership.genesis) }
         guard stage == .bootstrapping, knownFirstMembers.map(\.node) == firstMembers, hasRuledOutExistingGroup else { return nil }
         guard firstMemberLevels.commonLevel(to: knownFirstMembers) != nil else { return nil }
-        // Don't bootstrap if most first members are witnesses. That can happen if their directories were made under different cluster
-        // files.
+        // Don't bootstrap if most first members are witnesses. That happens if their directories were made under different cluster files.
         return knownFirstMembers.hasWitnessQuorum ? nil : (.ready, knownFirstMembers)
     }
 
@@ -198,7 +196,7 @@ struct Bootstrap: Hashable, Sendable {
             return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.ledgerLacksGroup(ofGroupOf: sender.node))
         case (.bootstrapping, .bootstrapping):
             guard firstMembers.contains(sender.node) else { return nil }
-            firstMemberLevels.learn(from: message, of: sender)
+            firstMemberLevels.recordLevel(from: message, of: sender)
             // The sender has a new incarnation, and another member may already have stored its old one. So collect all incarnations again.
             if knownFirstMembers.contains(where: { $0.node == sender.node && $0.memberID != sender.memberID }) {
                 knownFirstMembers = [Configuration.Member(identity.memberID)]
@@ -209,7 +207,7 @@ struct Bootstrap: Hashable, Sendable {
             return .advance
         case (.bootstrapping, .ready):
             guard own?.memberID == identity.memberID else { return .leave(.reported(by: sender.node, naming: own)) }
-            firstMemberLevels.learn(from: message, of: sender)
+            firstMemberLevels.recordLevel(from: message, of: sender)
             if hasRuledOutExistingGroup, firstMemberLevels.commonLevel(to: message.members) != nil {
                 return .enter(.ready, genesis: message.members)
             }

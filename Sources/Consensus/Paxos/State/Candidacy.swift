@@ -29,13 +29,13 @@ struct Candidacy: Hashable, Sendable {
         let memberID: MemberID
         let parts: UInt16
         let chosenUpTo: Slot
-        var received: [UInt16]
+        var receivedParts: [UInt16]
         var entries: [SlottedEntry]
         /// When to ask again for the missing parts, unless another part arrives first.
         var retryAt: Instant
         var timeout: TimeSpan
 
-        var isComplete: Bool { received.count == Int(parts) }
+        var isComplete: Bool { receivedParts.count == Int(parts) }
     }
 
     init(ballot: Ballot, phase: Phase, release: Handover? = nil, extraQuorumWait: TimeSpan, _ settings: Settings, at now: Instant) {
@@ -57,7 +57,9 @@ struct Candidacy: Hashable, Sendable {
     /// write of a new ballot would only queue behind that sync.
     var endsAt: Instant {
         if case .preparing(nil) = phase { return lastProgressAt + settings.transferTimeout }
-        return min(lastHeardAt + settings.candidacyTimeout * settings.backoff + extraQuorumWait, lastProgressAt + settings.transferTimeout)
+        return min(
+            lastHeardAt + settings.candidacyTimeout * settings.timeoutBackoffFactor + extraQuorumWait,
+            lastProgressAt + settings.transferTimeout)
     }
 
     var deadline: Instant { min(endsAt, readLeasesEndAt, votesRequestedAt + settings.voteRetryInterval) }
@@ -81,7 +83,7 @@ struct Candidacy: Hashable, Sendable {
     }
 
     /// Counts a granted pre-vote, and returns all voters that have granted one. Nil if this grant is a duplicate or comes too late.
-    mutating func count(preVoteOf voter: MemberID) -> [MemberID]? {
+    mutating func recordPreVote(of voter: MemberID) -> [MemberID]? {
         guard case .preVoting(let granted) = phase, !granted.contains(voter) else { return nil }
         phase = .preVoting(granted: granted + [voter])
         return granted + [voter]
@@ -101,7 +103,7 @@ struct Candidacy: Hashable, Sendable {
         guard !promise.isComplete, now >= promise.retryAt else { return nil }
         promises[index].timeout = promise.timeout * 2
         promises[index].retryAt = now + promise.timeout * 2
-        return (0..<promise.parts).first { !promise.received.contains($0) } ?? promise.parts
+        return (0..<promise.parts).first { !promise.receivedParts.contains($0) } ?? promise.parts
     }
 
     /// Adds a part of a promise. Returns false if the part is not new.
@@ -110,14 +112,13 @@ struct Candidacy: Hashable, Sendable {
         // time to arrive. An empty part announces that large ones follow.
         let isLong = message.entries.isEmpty || message.entries.reduce(0) { $0 + $1.entry.byteCount } > settings.datagramBytesMax
         var timeout = isLong ? settings.promisePartTimeout : .zero
-        // If the acceptor's chosen index has moved since its earlier answer, collect its promise anew. Parts of two such answers must not
-        // be mixed.
+        // If the acceptor's chosen index has moved since its earlier answer, collect its promise anew. The two answers must not be mixed.
         if let index = promises.firstIndex(where: { $0.memberID == memberID }) {
             timeout = max(timeout, promises[index].timeout)
             promises[index].timeout = timeout
             if promises[index].parts == message.parts, promises[index].chosenUpTo == message.chosenUpTo {
-                guard !promises[index].received.contains(message.part) else { return false }
-                promises[index].received.append(message.part)
+                guard !promises[index].receivedParts.contains(message.part) else { return false }
+                promises[index].receivedParts.append(message.part)
                 promises[index].entries.append(contentsOf: message.entries)
                 promises[index].retryAt = now + timeout
                 return true
@@ -127,7 +128,7 @@ struct Candidacy: Hashable, Sendable {
         }
         promises.append(
             PromiseParts(
-                memberID: memberID, parts: message.parts, chosenUpTo: message.chosenUpTo, received: [message.part],
+                memberID: memberID, parts: message.parts, chosenUpTo: message.chosenUpTo, receivedParts: [message.part],
                 entries: message.entries,
                 retryAt: now + timeout, timeout: timeout))
         return true

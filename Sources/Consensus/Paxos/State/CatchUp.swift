@@ -14,7 +14,6 @@ struct CatchUp: Hashable, Sendable {
         /// When the request was sent, or when a message of its answer last arrived.
         var lastHeardAt: Instant
         var timeout: RetryTimeout
-        /// When the first message of the answer arrived.
         var firstAnswerAt: Instant?
         /// How many messages one request asks for: enough to fill the link for a round trip.
         var messageCount = 1
@@ -25,7 +24,6 @@ struct CatchUp: Hashable, Sendable {
     }
 
     struct AwaitedSnapshot: Hashable, Sendable {
-        /// The lowest slot that the snapshot may have.
         let atLeast: Slot
         let since: Instant
         /// A peer that is known to be up. Nil after a start, until a peer has sent a message.
@@ -35,7 +33,7 @@ struct CatchUp: Hashable, Sendable {
 
     var isFetching: Bool { fetch != nil }
     var waitsForTable: Bool { fetch?.waitsForTable ?? false }
-    var fetchDeadline: Instant { fetch.map { $0.lastHeardAt + $0.timeout.span } ?? .distantFuture }
+    var fetchDeadline: Instant { fetch.map { $0.lastHeardAt + $0.timeout.currentTimeout } ?? .distantFuture }
 
     /// The deadline for finding a peer that is known to be up. After it, the snapshot is requested from any peer.
     func snapshotDeadline(_ settings: Settings) -> Instant {

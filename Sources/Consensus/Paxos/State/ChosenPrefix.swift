@@ -27,7 +27,7 @@ struct ChosenPrefix: Hashable, Sendable {
     }
 
     var level: FeatureLevel { settings.last?.settings.level ?? .v1 }
-    var newest: Configuration? { configurations.last?.configuration }
+    var newestConfiguration: Configuration? { configurations.last?.configuration }
 
     /// The configurations whose quorums decide the slots that are not chosen yet. There are several only during a change of members.
     var activeConfigurations: ArraySlice<ChosenConfiguration> {
@@ -37,7 +37,7 @@ struct ChosenPrefix: Hashable, Sendable {
 
     /// The members of all `activeConfigurations`, ascending by node. If those list different incarnations of a node, the newer one wins.
     var activeMembers: [Configuration.Member] {
-        var members = newest?.members ?? []
+        var members = newestConfiguration?.members ?? []
         for older in activeConfigurations.dropLast().reversed() {
             members += older.configuration.members.filter { member in !members.contains { $0.node == member.node } }
         }
@@ -53,7 +53,7 @@ struct ChosenPrefix: Hashable, Sendable {
     }
 
     /// The configuration whose quorum decides `slot`: the last one chosen at least α slots earlier, or else the group's first.
-    func governing(_ slot: Slot) -> Configuration { configurations[index(governing: slot)].configuration }
+    func configurationGoverning(_ slot: Slot) -> Configuration { configurations[index(governing: slot)].configuration }
 
     /// The last slot that is decided by the same configuration as `slot`. Nil if no later configuration is known.
     func lastSlot(governedWith slot: Slot) -> Slot? {
@@ -83,7 +83,7 @@ struct ChosenPrefix: Hashable, Sendable {
         upTo = max(upTo, snapshot.appliedUpTo)
         stamp = max(stamp, snapshot.stamp)
         for chosen in snapshot.settings { adopt(chosen) }
-        guard let last = snapshot.configurations.last, last.configuration.number >= newest?.number ?? 0 else { return [] }
+        guard let last = snapshot.configurations.last, last.configuration.number >= newestConfiguration?.number ?? 0 else { return [] }
         configurations = snapshot.configurations + configurations.filter { $0.slot > last.slot }
         return snapshot.configurations
     }

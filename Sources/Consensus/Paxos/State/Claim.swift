@@ -41,7 +41,6 @@ enum Claim: Hashable, Sendable {
     case promise(Ballot, to: NodeID, from: Slot)
     /// This replica has accepted everything up to here.
     case accept(Acknowledgement)
-    /// This replica has stored these fetched entries as chosen.
     case storeFetchedEntries(from: Slot, upTo: Slot)
     /// The ledger holds the entries of all slots up to `upTo`, which was the chosen index when a new ballot began.
     case storeChosenRows(upTo: Slot)

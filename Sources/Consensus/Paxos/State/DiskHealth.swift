@@ -1,6 +1,5 @@
 /// Judges a replica's disk by how long its ledger's syncs take (docs/internals/leadership.md, "Slow disks").
 struct DiskHealth: Hashable, Sendable {
-    /// A sync that takes this long is slow.
     static let slowSyncThreshold: TimeSpan = .milliseconds(50)
     /// A burst of slow syncs that ends within this time does not make the disk count as slow.
     private static let toleratedSlowBurstMax: TimeSpan = .milliseconds(2000)

@@ -8,8 +8,7 @@ struct DurableClaim: Hashable, Sendable {
     fileprivate init(_ claim: Claim) { self.claim = claim }
 }
 
-/// Numbers the ledger's writes, holds back whatever depends on a write (a `Claim`) until it is synced, and tracks how much of the log is
-/// durable.
+/// Numbers the ledger's writes, holds back whatever depends on a write (a `Claim`) until it is synced, and tracks the durable log.
 struct Durability: Hashable, Sendable {
     private var lastWriteNumber: UInt64 = 0
     private var lastSyncedNumber: UInt64 = 0
@@ -33,7 +32,7 @@ struct Durability: Hashable, Sendable {
     private(set) var syncedChosenIndex: Slot
 
     private struct PendingClaim: Hashable, Sendable {
-        let write: UInt64
+        let writeNumber: UInt64
         let claim: Claim
     }
 
@@ -70,16 +69,16 @@ struct Durability: Hashable, Sendable {
     /// Holds the claim until all writes issued so far are synced.
     mutating func holdUntilSynced(_ claim: Claim) {
         if case .storeFetchedEntries(let first, _) = claim { firstUnsyncedFetchedSlot = firstUnsyncedFetchedSlot ?? first }
-        pendingClaims.append(PendingClaim(write: lastWriteNumber, claim: claim))
+        pendingClaims.append(PendingClaim(writeNumber: lastWriteNumber, claim: claim))
     }
 
-    /// Removes and returns the claims whose writes `receipt` shows to be synced. Pass each to `advance` before acting on it.
-    mutating func release(_ receipt: SyncReceipt, at now: Instant) -> [DurableClaim] {
+    /// Removes and returns the claims whose writes `receipt` shows to be synced. Pass each to `extendDurableLog` before acting on it.
+    mutating func takeSyncedClaims(_ receipt: SyncReceipt, at now: Instant) -> [DurableClaim] {
         invariant(
             receipt.upTo > lastSyncedNumber && receipt.upTo <= lastWriteNumber, "receipts come in the order of their writes, each once")
         lastSyncedNumber = receipt.upTo
         unsyncedSince = lastSyncedNumber < lastWriteNumber ? now : nil
-        let count = pendingClaims.firstIndex { $0.write > receipt.upTo } ?? pendingClaims.count
+        let count = pendingClaims.firstIndex { $0.writeNumber > receipt.upTo } ?? pendingClaims.count
         guard count > 0 else { return [] }
         let durable = pendingClaims[..<count].map { DurableClaim($0.claim) }
         pendingClaims.removeFirst(count)
@@ -87,7 +86,7 @@ struct Durability: Hashable, Sendable {
     }
 
     /// Raises `durableUpTo` after a sync. Accepted entries count only if they are of the current `ballot`, which may overwrite older ones.
-    mutating func advance(by durable: DurableClaim, acceptingAt ballot: Ballot) {
+    mutating func extendDurableLog(by durable: DurableClaim, acceptingAt ballot: Ballot) {
         switch durable.claim {
         case .accept(let message) where message.ballot == ballot: durableUpTo = max(durableUpTo, message.upTo)
         case .storeChosenRows(let upTo): durableUpTo = max(durableUpTo, upTo)
@@ -121,7 +120,7 @@ struct Durability: Hashable, Sendable {
 
     mutating func renumber() -> UInt64 {
         let offset = lastSyncedNumber
-        pendingClaims = pendingClaims.map { PendingClaim(write: $0.write - offset, claim: $0.claim) }
+        pendingClaims = pendingClaims.map { PendingClaim(writeNumber: $0.writeNumber - offset, claim: $0.claim) }
         lastWriteNumber -= offset
         lastSyncedNumber = 0
         return offset

@@ -16,7 +16,6 @@ struct ElectionTimer: Hashable, Sendable {
     /// late (docs/internals/paxos.md, "Far quorums").
     private(set) var extraQuorumWait: TimeSpan = .zero
     private var lastTimedOutCandidacy: TimedOutCandidacy?
-    /// When the stream to the leader closed.
     private var leaderStreamClosedAt: Instant?
     /// Whether the next candidacy starts without a random delay. True for the preferred leader's first candidacy after a start.
     private var skipsJitter: Bool
@@ -50,8 +49,7 @@ struct ElectionTimer: Hashable, Sendable {
         return max(lastContactAt + settings.baseElectionTimeout * timeoutFactor, earliest) + jitter
     }
 
-    /// When the leader counts as gone. This replica's own back-off is not added, so that it does not refuse another candidate's timely
-    /// pre-vote.
+    /// When the leader counts as gone. This replica's own back-off is not added, or it might refuse another candidate's timely pre-vote.
     func leaderTimeoutAt(_ settings: Settings) -> Instant {
         min(lastContactAt + settings.baseElectionTimeout, crashNoticedAt(settings) ?? .distantFuture)
     }
@@ -86,7 +84,7 @@ struct ElectionTimer: Hashable, Sendable {
     }
 
     /// Restarts the election timeout without changing the known leader.
-    mutating func extend(from now: Instant) { lastContactAt = now }
+    mutating func restartTimeout(from now: Instant) { lastContactAt = now }
     mutating func forgetLeader() { leader = nil }
     mutating func observe(_ ballot: Ballot) { highestRound = max(highestRound, ballot.round) }
     mutating func backOff(until end: Instant) { backsOffUntil = end }

@@ -10,7 +10,7 @@ struct FirstMemberLevels: Hashable, Sendable {
 
     /// Records the feature level that an introduction reports. A sender in the `ready` stage reports it on behalf of all first members,
     /// since those may not all reach each other.
-    mutating func learn(from message: Introduction, of sender: ReplicaIdentity) {
+    mutating func recordLevel(from message: Introduction, of sender: ReplicaIdentity) {
         // Every link starts at wire version 3, whose introductions carry neither remembered votes nor a level. Ignore those.
         guard message.rememberedVotes != nil else { return }
         // Count at least the oldest supported level. A replica that became ready under an earlier release may report a lower one.

@@ -1,7 +1,6 @@
 /// What a leader knows of one follower, from its heartbeat replies.
 struct Follower: Hashable, Sendable {
-    /// The follower's node and incarnation. A new incarnation on that node has acknowledged nothing yet, so it gets a new `Follower`
-    /// record.
+    /// The follower's node and incarnation. A new incarnation on that node has acknowledged nothing yet, and gets a new `Follower` record.
     let memberID: MemberID
     var window: SendWindow
     var readLeaseState = FollowerReadLease()
@@ -13,7 +12,6 @@ struct Follower: Hashable, Sendable {
     var isQuiescent = false
     /// The newest `Heartbeat.sentAt` that the follower has echoed.
     private(set) var echoedSendTime: Instant?
-    /// The end of the lease that the follower has granted.
     private(set) var grantEnd: Instant?
     /// When a learner that waits for its first snapshot last introduced itself. It does not answer heartbeats yet.
     var introducedAt: Instant?
@@ -34,7 +32,6 @@ struct Follower: Hashable, Sendable {
     private var isFarBehind = false
     /// Since when the follower's applied index has been ahead of the leader's.
     private var aheadOfLeaderSince: Instant?
-    /// The leader's applied index at the time `leaderAppliedSampledAt`.
     private var leaderAppliedSample = Slot.none
     private var leaderAppliedSampledAt = Instant.zero
     /// The follower's newest clock reading (`HeartbeatReply.probe`), taken in the process `probeBoot`.
@@ -76,11 +73,10 @@ struct Follower: Hashable, Sendable {
     func isStablyCaughtUp(at now: Instant, _ settings: Settings) -> Bool {
         guard let caughtUpSince, isCurrent else { return false }
         return now - caughtUpSince >= allowedLag(settings) * 2
-            && hasReplied(within: settings.heartbeatInterval * 4 * settings.backoff, at: now)
+            && hasReplied(within: settings.heartbeatInterval * 4 * settings.timeoutBackoffFactor, at: now)
     }
 
-    /// Records a heartbeat reply. `lease` is the duration that the answered heartbeat asked for, and `boot` is the follower's current
-    /// process.
+    /// Records a heartbeat reply. `lease` is the duration that the heartbeat asked for, and `boot` is the follower's current process.
     mutating func record(_ reply: HeartbeatReply, lease: TimeSpan, boot: Boot, _ settings: Settings, at now: Instant) {
         if hasGoneSilent(at: now, settings) {
             caughtUpSince = nil

@@ -11,12 +11,11 @@ struct FollowerReadLease: Hashable, Sendable {
     /// When the read lease ends. Until then, no slot becomes visible without the follower's acknowledgement. Nil if the leader does not
     /// wait for it.
     private(set) var endsAt: Instant?
-    /// The last slot that clients may have seen before this follower got its read lease. It must have that slot before it may use the
-    /// lease.
+    /// The last slot that clients may have seen before this follower got its read lease. It needs that slot before it may use the lease.
     private(set) var requiredSlotForLease: Slot = .none
     /// A proposed slot by which the leader measures whether the follower is late.
     private var sample: Sample?
-    private var backOff: TimeSpan = .zero
+    private var retryDelay: TimeSpan = .zero
     private var retriesAt: Instant = .zero
 
     private struct Sample: Hashable, Sendable {
@@ -41,7 +40,7 @@ struct FollowerReadLease: Hashable, Sendable {
             return isLate ? .refuse : .grant
         }
         guard sample != nil else {
-            if backOff == .zero, acknowledged == last { return .grant }
+            if retryDelay == .zero, acknowledged == last { return .grant }
             return now >= retriesAt ? .needsTrialEntry : .refuse
         }
         guard !isLate, age <= settings.lease else {
@@ -58,7 +57,7 @@ struct FollowerReadLease: Hashable, Sendable {
         if acknowledged >= sample?.slot ?? .none { sample = acknowledged < slot ? Sample(slot: slot, takenAt: now) : nil }
     }
 
-    mutating func grant(until end: Instant, horizon: Slot) {
+    mutating func recordGrant(until end: Instant, horizon: Slot) {
         if endsAt == nil { requiredSlotForLease = horizon }
         endsAt = max(endsAt ?? end, end)
     }
@@ -67,7 +66,7 @@ struct FollowerReadLease: Hashable, Sendable {
         endsAt = nil
         sample = nil
         guard hasHeldUpWrites else { return }
-        backOff = now - retriesAt > Self.relapseWindow ? Self.backOffMin : min(max(backOff * 2, Self.backOffMin), Self.backOffMax)
-        retriesAt = now + backOff
+        retryDelay = now - retriesAt > Self.relapseWindow ? Self.backOffMin : min(max(retryDelay * 2, Self.backOffMin), Self.backOffMax)
+        retriesAt = now + retryDelay
     }
 }

@@ -6,13 +6,13 @@
 struct Handshake: Hashable, Sendable {
     private let boot: Boot
     /// This replica's process starts (boots), as recorded in its ledger.
-    private let starts: [Boot]
+    private let recordedBoots: [Boot]
     /// The handshake stops waiting for silent peers at this moment, when all leases of an earlier start have expired.
     private let timesOutAt: Instant
 
     init(state: LedgerState, timesOutAt: Instant) {
         boot = state.identity.boot
-        starts = state.starts
+        recordedBoots = state.starts
         self.timesOutAt = timesOutAt
     }
 
@@ -38,8 +38,8 @@ struct Handshake: Hashable, Sendable {
     }
 
     private func hasStarted(as other: Boot) -> Bool {
-        if other.hasRandomPart { return starts.contains(other) }
+        if other.hasRandomPart { return recordedBoots.contains(other) }
         // A boot without a random part comes from release 0.1.0, so only its start count can be compared.
-        return other <= boot && !isRequired || starts.contains { !$0.hasRandomPart && other <= $0 }
+        return other <= boot && !isRequired || recordedBoots.contains { !$0.hasRandomPart && other <= $0 }
     }
 }

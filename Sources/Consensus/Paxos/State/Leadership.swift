@@ -2,13 +2,11 @@
 struct Leadership: Hashable, Sendable {
     let ballot: Ballot
     /// When this replica was elected, or last detected a machine pause. Replies to earlier heartbeats do not count for the lease.
-    private(set) var since: Instant
-    /// The first slot proposed under this ballot.
-    let first: Slot
-    /// The slot of the no-operation that this leader proposed after the entries that it recovered (see `Recovery.ownEntrySlot`).
+    private(set) var repliesCountFrom: Instant
+    let firstSlot: Slot
+    /// The slot of the no-operation that this leader proposed after the entries that it recovered (see `PhaseOneRecovery.ownEntrySlot`).
     let ownEntrySlot: Slot?
-    /// The last slot that this leader has proposed.
-    private(set) var last: Slot
+    private(set) var lastProposedSlot: Slot
     private var lastStamp: Stamp
     /// Whether the table has applied `ownEntrySlot`. From then on the leader may answer reads.
     private(set) var isReady = false
@@ -31,13 +29,13 @@ struct Leadership: Hashable, Sendable {
         let deadline: Instant
     }
 
-    init(ballot: Ballot, first: Slot, recovery: Recovery, followers: [MemberID], _ settings: Settings, at now: Instant) {
+    init(ballot: Ballot, first: Slot, recovery: PhaseOneRecovery, followers: [MemberID], _ settings: Settings, at now: Instant) {
         self.ballot = ballot
-        self.first = first
+        firstSlot = first
         ownEntrySlot = recovery.ownEntrySlot
-        last = first.advanced(by: recovery.entries.count - 1)
+        lastProposedSlot = first.advanced(by: recovery.entries.count - 1)
         lastStamp = recovery.stamp
-        since = now
+        repliesCountFrom = now
         nextHeartbeatTime = now
         lastHeartbeatTime = now
         handoverNotBefore = now + settings.stableTimeBeforeHandover
@@ -49,7 +47,9 @@ struct Leadership: Hashable, Sendable {
     var leaseHolders: [NodeID] { followers.compactMap { $0.readLeaseState.holdsLease ? $0.node : nil } }
     var hasReadLeaseHolders: Bool { followers.contains { $0.readLeaseState.holdsLease } }
     var firstReadLeaseEnd: Instant { followers.reduce(.distantFuture) { min($0, $1.readLeaseState.endsAt ?? $0) } }
-    var acknowledgedByLeaseHolders: Slot { followers.reduce(last) { $1.readLeaseState.holdsLease ? min($0, $1.acknowledged) : $0 } }
+    var acknowledgedByLeaseHolders: Slot {
+        followers.reduce(lastProposedSlot) { $1.readLeaseState.holdsLease ? min($0, $1.acknowledged) : $0 }
+    }
     var hasUnsentMarks: Bool { followers.contains { $0.awaitedMark != nil } }
 
     /// The message that asks a successor to take over, once this leader gives up its lease.
@@ -62,8 +62,10 @@ struct Leadership: Hashable, Sendable {
     func follower(at node: NodeID) -> Follower? { followers.first { $0.node == node } }
     func hasSentNoEntries(for span: TimeSpan, at now: Instant) -> Bool { followers.allSatisfy { now - $0.window.sentAt > span } }
 
-    /// How long the follower has been silent. Time before `since` does not count.
-    func timeSinceReply(of follower: Follower?, at now: Instant) -> TimeSpan { now - max(follower?.repliedAt ?? since, since) }
+    /// How long the follower has been silent. Time before `repliesCountFrom` does not count.
+    func timeSinceReply(of follower: Follower?, at now: Instant) -> TimeSpan {
+        now - max(follower?.repliedAt ?? repliesCountFrom, repliesCountFrom)
+    }
 
     /// The highest feature level that all members support. Nil while a member is silent, since it may come back with an older release.
     func levelSupportedByAll(at now: Instant, _ settings: Settings) -> FeatureLevel? {
@@ -75,18 +77,19 @@ struct Leadership: Hashable, Sendable {
     mutating func propose(_ contents: [Entry.Content], stamp: Stamp) -> [SlottedEntry] {
         lastStamp = max(lastStamp, stamp)
         return contents.map { content in
-            last = last.next
-            return SlottedEntry(slot: last, entry: Entry(ballot: ballot, stamp: lastStamp, content: content))
+            lastProposedSlot = lastProposedSlot.next
+            return SlottedEntry(slot: lastProposedSlot, entry: Entry(ballot: ballot, stamp: lastStamp, content: content))
         }
     }
 
     mutating func startTimingLeaseHolders(at now: Instant) {
         for index in followers.indices where followers[index].readLeaseState.holdsLease {
-            followers[index].readLeaseState.startTimingAcknowledgement(last, acknowledged: followers[index].acknowledged, at: now)
+            followers[index].readLeaseState.startTimingAcknowledgement(
+                lastProposedSlot, acknowledged: followers[index].acknowledged, at: now)
         }
     }
 
-    mutating func mark(upTo slot: Slot, for index: Int) {
+    mutating func recordMarkSent(upTo slot: Slot, for index: Int) {
         markedUpTo = max(markedUpTo, slot)
         if followers[index].awaitedMark == slot { followers[index].awaitedMark = nil }
     }
@@ -114,7 +117,7 @@ struct Leadership: Hashable, Sendable {
 
     /// Gives up the lease until a quorum answers a heartbeat sent from `moment` on.
     mutating func invalidateLease(before moment: Instant) {
-        since = moment
+        repliesCountFrom = moment
         for index in followers.indices { followers[index].forgetLeaseGrant() }
     }
 

@@ -3,34 +3,34 @@ struct LeaseGrant: Hashable, Sendable {
     /// This replica promises nothing before this moment. An earlier process may have granted a lease just before it ended.
     private let startupGuardEndsAt: Instant
     private var ballot = Ballot.zero
-    private var until: Instant
+    private var grantedUntil: Instant
 
     /// - Parameter earlierProcessesEndedBy: no earlier process of this replica can have granted a lease after this time. On a directory's
     ///   first start there was no such process, so nothing has to be waited for.
     init(boot: Boot, earlierProcessesEndedBy: Instant, settings: Settings) {
         startupGuardEndsAt =
             boot.count > 1 ? earlierProcessesEndedBy + settings.grantDuration(for: settings.lease) : earlierProcessesEndedBy
-        until = earlierProcessesEndedBy
+        grantedUntil = earlierProcessesEndedBy
     }
 
     mutating func extend(for ballot: Ballot, until end: Instant) {
         // A lease for a new ballot replaces the earlier lease: a quorum has elected the new leader, so that lease must be over.
-        until = ballot == self.ballot ? max(until, end) : end
+        grantedUntil = ballot == self.ballot ? max(grantedUntil, end) : end
         self.ballot = ballot
     }
 
     func allows(_ message: Prepare, at now: Instant) -> Bool {
-        now >= startupGuardEndsAt && (now >= until || message.releasedBallot == ballot)
+        now >= startupGuardEndsAt && (now >= grantedUntil || message.releasedBallot == ballot)
     }
 
-    var endsAt: Instant { max(startupGuardEndsAt, until) }
+    var endsAt: Instant { max(startupGuardEndsAt, grantedUntil) }
 }
 
 /// A follower's read lease under the ballot that it has promised (docs/internals/distance.md, "Read leases").
 struct HeldReadLease: Hashable, Sendable {
     /// This follower's clock reading in the leader's first grant of this lease. A renewal that echoes a later reading must have been sent
     /// under the same ballot.
-    let since: Instant
+    let firstGrantProbe: Instant
     var endsAt: Instant
 }
 
@@ -54,8 +54,7 @@ struct Freshness: Hashable, Sendable {
 
     mutating func record(probe: Instant, requiredSlot slot: Slot, appliedUpTo: Slot) {
         if let notBefore, probe < notBefore { return }
-        // Drop older answers that wait for a higher slot than this one. They come from an earlier leader, and their slot may never be
-        // chosen.
+        // Drop older answers that wait for a higher slot. They come from an earlier leader, and their slot may never be chosen.
         while let last = pendingAnswers.last, last.requiredSlot > slot, last.probe <= probe { pendingAnswers.removeLast() }
         if pendingAnswers.count < Self.pendingAnswersMax { pendingAnswers.append(Answer(probe: probe, requiredSlot: slot)) }
         recordApplied(upTo: appliedUpTo)

@@ -60,8 +60,7 @@ struct Log: Hashable, Sendable {
         start = max(start, slot)
     }
 
-    /// Returns consecutive entries from slot `from` on. It stops after `through`, at a gap, or at `byteLimit`, which the first entry may
-    /// exceed.
+    /// Returns consecutive entries from `from` to `through`. It stops early at a gap, or at `byteLimit`, which the first entry may exceed.
     func entries(from: Slot, through: Slot, byteLimit: Int) -> [Entry] {
         var entries: [Entry] = []
         var bytes = 0

@@ -7,7 +7,6 @@ struct Peers: Hashable, Sendable {
         var boot = Boot.unknown
         /// A newer boot of the peer, which the ledger is still storing. `unknown` if there is none.
         var pendingBoot = Boot.unknown
-        /// Whether the peer has answered this replica's handshake.
         var hasAnswered = false
         /// The highest ballot that this replica has promised to this incarnation of the peer.
         var promised = Ballot.zero
@@ -18,12 +17,11 @@ struct Peers: Hashable, Sendable {
     /// A non-member that has introduced itself. A membership change may add it.
     struct Newcomer: Hashable, Sendable {
         let memberID: MemberID
-        /// The highest feature level that the newcomer supports.
         let level: FeatureLevel
     }
 
     private let ownNode: NodeID
-    private(set) var all: [Peer] = []
+    private(set) var peerList: [Peer] = []
     /// For each node, the non-member that last introduced itself from there. Ascending by node.
     private var newcomers: [Newcomer] = []
     /// A configuration that a peer has reported, newer than any known here to be chosen. This replica fetches from its members, but counts
@@ -32,17 +30,17 @@ struct Peers: Hashable, Sendable {
 
     init(of ownNode: NodeID, nodes: [NodeID], remembering memories: [PeerMemory]) {
         self.ownNode = ownNode
-        include(nodes)
+        addPeers(nodes)
         for memory in memories {
             guard let index = index(of: memory.replica.node) else { continue }
             setIdentity(memory.replica, at: index)
-            all[index].promised = memory.promised
+            peerList[index].promised = memory.promised
         }
     }
 
-    subscript(node: NodeID) -> Peer? { all.first { $0.node == node } }
+    subscript(node: NodeID) -> Peer? { peerList.first { $0.node == node } }
 
-    var haveAllAnswered: Bool { all.allSatisfy(\.hasAnswered) }
+    var haveAllAnswered: Bool { peerList.allSatisfy(\.hasAnswered) }
 
     func newcomer(at node: NodeID) -> Newcomer? { newcomers.first { $0.memberID.node == node } }
 
@@ -52,28 +50,28 @@ struct Peers: Hashable, Sendable {
 
     // MARK: Membership
 
-    mutating func include(_ nodes: [NodeID]) {
+    mutating func addPeers(_ nodes: [NodeID]) {
         for node in nodes where node != ownNode && self[node] == nil {
-            all.insert(Peer(node: node), at: all.firstIndex { $0.node > node } ?? all.count)
+            peerList.insert(Peer(node: node), at: peerList.firstIndex { $0.node > node } ?? peerList.count)
         }
     }
 
     /// Adds the members of a chosen configuration. Messages are addressed to the incarnations in the newest known configuration.
-    mutating func include(_ configuration: Configuration) {
+    mutating func addPeers(_ configuration: Configuration) {
         if let newer = newerConfiguration, newer.number <= configuration.number { newerConfiguration = nil }
-        include(configuration.members.map(\.node))
+        addPeers(configuration.members.map(\.node))
         switchToIncarnations((newerConfiguration ?? configuration).members)
     }
 
-    mutating func include(newer configuration: Configuration) {
+    mutating func addPeers(newer configuration: Configuration) {
         guard configuration.number > newerConfiguration?.number ?? 0 else { return }
-        include(configuration)
+        addPeers(configuration)
         newerConfiguration = configuration
     }
 
     mutating func removeAll(except nodes: [NodeID]) {
         let kept = nodes + (newerConfiguration?.members.map(\.node) ?? [])
-        all.removeAll { !kept.contains($0.node) }
+        peerList.removeAll { !kept.contains($0.node) }
     }
 
     mutating func record(newcomer replica: ReplicaIdentity, supporting level: FeatureLevel) {
@@ -85,9 +83,10 @@ struct Peers: Hashable, Sendable {
     private mutating func switchToIncarnations(_ members: [Configuration.Member]) {
         for member in members {
             newcomers.removeAll { $0.memberID == member.memberID }
-            guard let index = index(of: member.node), all[index].incarnation != .unknown, all[index].incarnation != member.incarnation
+            guard let index = index(of: member.node), peerList[index].incarnation != .unknown,
+                peerList[index].incarnation != member.incarnation
             else { continue }
-            all[index] = Peer(node: member.node, incarnation: member.incarnation)
+            peerList[index] = Peer(node: member.node, incarnation: member.incarnation)
         }
     }
 
@@ -97,57 +96,61 @@ struct Peers: Hashable, Sendable {
     /// part, a newer one is accepted too, and remembered.
     mutating func acceptSenderBoot(_ sender: ReplicaIdentity) -> Bool {
         guard let index = index(of: sender.node) else { return false }
-        let isSameIncarnation = all[index].incarnation == sender.incarnation
-        if sender.boot.hasRandomPart || all[index].boot.hasRandomPart { return isSameIncarnation && all[index].boot == sender.boot }
-        if isSameIncarnation, sender.boot < all[index].boot { return false }
+        let isSameIncarnation = peerList[index].incarnation == sender.incarnation
+        if sender.boot.hasRandomPart || peerList[index].boot.hasRandomPart {
+            return isSameIncarnation && peerList[index].boot == sender.boot
+        }
+        if isSameIncarnation, sender.boot < peerList[index].boot { return false }
         setIdentity(sender, at: index)
         return true
     }
 
     /// Returns what the ledger has to store before messages are addressed to this boot. Nil if it is being stored already.
     mutating func beginStoringBoot(_ replica: ReplicaIdentity) -> PeerMemory? {
-        guard let index = index(of: replica.node), all[index].pendingBoot != replica.boot else { return nil }
-        all[index].pendingBoot = replica.boot
-        return PeerMemory(replica: replica, promised: all[index].incarnation == replica.incarnation ? all[index].promised : .zero)
+        guard let index = index(of: replica.node), peerList[index].pendingBoot != replica.boot else { return nil }
+        peerList[index].pendingBoot = replica.boot
+        return PeerMemory(replica: replica, promised: peerList[index].incarnation == replica.incarnation ? peerList[index].promised : .zero)
     }
 
     /// Switches to the peer's newly durable boot. Returns false if the peer has restarted or was replaced since the write was issued.
     mutating func finishStoringBoot(_ replica: ReplicaIdentity) -> Bool {
-        guard let index = index(of: replica.node), all[index].pendingBoot == replica.boot else { return false }
-        all[index].pendingBoot = .unknown
+        guard let index = index(of: replica.node), peerList[index].pendingBoot == replica.boot else { return false }
+        peerList[index].pendingBoot = .unknown
         setIdentity(replica, at: index)
         return true
     }
 
-    mutating func markAnswered(_ node: NodeID) { if let index = index(of: node), !all[index].hasAnswered { all[index].hasAnswered = true } }
+    mutating func markAnswered(_ node: NodeID) {
+        if let index = index(of: node), !peerList[index].hasAnswered { peerList[index].hasAnswered = true }
+    }
 
     /// Records that this replica has promised the member's ballot, and returns the record that the ledger has to store. Nil if nothing is
     /// to be stored: the member was replaced, its boot has no random part, or an equal or higher ballot is recorded already.
     mutating func record(promised ballot: Ballot, of memberID: MemberID) -> PeerMemory? {
-        guard let index = index(of: memberID), ballot > all[index].promised else { return nil }
-        all[index].promised = ballot
-        let boot = all[index].pendingBoot == .unknown ? all[index].boot : all[index].pendingBoot
+        guard let index = index(of: memberID), ballot > peerList[index].promised else { return nil }
+        peerList[index].promised = ballot
+        let boot = peerList[index].pendingBoot == .unknown ? peerList[index].boot : peerList[index].pendingBoot
         let replica = ReplicaIdentity(node: memberID.node, incarnation: memberID.incarnation, boot: boot)
         return boot.hasRandomPart ? PeerMemory(replica: replica, promised: ballot) : nil
     }
 
     mutating func record(_ message: Acknowledgement, of memberID: MemberID) {
         guard let index = index(of: memberID) else { return }
-        let known = all[index].acknowledgement
-        if (message.ballot, message.upTo) > (known.ballot, known.upTo) { all[index].acknowledgement = message }
+        let known = peerList[index].acknowledgement
+        if (message.ballot, message.upTo) > (known.ballot, known.upTo) { peerList[index].acknowledgement = message }
     }
 
-    private func index(of node: NodeID) -> Int? { all.firstIndex { $0.node == node } }
+    private func index(of node: NodeID) -> Int? { peerList.firstIndex { $0.node == node } }
     private func index(of memberID: MemberID) -> Int? {
-        all.firstIndex { $0.node == memberID.node && $0.incarnation == memberID.incarnation }
+        peerList.firstIndex { $0.node == memberID.node && $0.incarnation == memberID.incarnation }
     }
 
     private mutating func setIdentity(_ replica: ReplicaIdentity, at index: Int) {
-        if all[index].incarnation != replica.incarnation {
-            all[index].promised = .zero
-            all[index].acknowledgement = .none
+        if peerList[index].incarnation != replica.incarnation {
+            peerList[index].promised = .zero
+            peerList[index].acknowledgement = .none
         }
-        all[index].incarnation = replica.incarnation
-        all[index].boot = replica.boot
+        peerList[index].incarnation = replica.incarnation
+        peerList[index].boot = replica.boot
     }
 }

@@ -3,7 +3,7 @@
 struct RetryTimeout: Hashable, Sendable {
     private let minimum: TimeSpan
     private let maximum: TimeSpan
-    private(set) var span: TimeSpan
+    private(set) var currentTimeout: TimeSpan
     private var wasRequestResent = false
     /// The timeout as computed from the last measured round trip, before any doubling by back-off. Nil before the first answer.
     private(set) var measuredTimeout: TimeSpan?
@@ -11,20 +11,20 @@ struct RetryTimeout: Hashable, Sendable {
     init(minimum: TimeSpan, maximum: TimeSpan) {
         self.minimum = minimum
         self.maximum = maximum
-        span = minimum
+        currentTimeout = minimum
     }
 
     /// Doubles the timeout, because no answer came in time and the request is sent again. The doubling starts from at least `step`.
     mutating func doubleAfterTimeout(_ step: TimeSpan) {
-        span = min(max(span, step) * 2, maximum)
+        currentTimeout = min(max(currentTimeout, step) * 2, maximum)
         wasRequestResent = true
     }
 
     /// Adapts the timeout to an answer's round trip, unless the request was resent, which makes it ambiguous (Karn and Partridge, 1987).
     mutating func recordAnswer(after time: TimeSpan) {
         if !wasRequestResent {
-            span = min(max(time * 4, minimum), maximum)
-            measuredTimeout = span
+            currentTimeout = min(max(time * 4, minimum), maximum)
+            measuredTimeout = currentTimeout
         }
         wasRequestResent = false
     }

@@ -3,7 +3,7 @@ struct SendWindow: Hashable, Sendable {
     /// The last slot that the follower has acknowledged under this ballot.
     private(set) var acknowledged: Slot
     /// The next slot to send. Always above `acknowledged`.
-    private var next: Slot
+    private var nextSlotToSend: Slot
     private(set) var bytesInFlight = 0
     /// The limit on `bytesInFlight`. A retransmission lowers it, and each acknowledgement doubles it.
     private var bytesInFlightMax: Int
@@ -11,10 +11,8 @@ struct SendWindow: Hashable, Sendable {
     /// When the retransmission timer started: at the last acknowledgement, or when a message was sent with nothing else in flight.
     private var retransmitTimerStartedAt: Instant
     private var timeout: RetryTimeout
-    /// The highest slot ever sent.
     private var sentUpTo: Slot
-    /// The slot whose round trip is being measured. It must have been sent only once: after a resend, it is unclear which copy was
-    /// answered.
+    /// The slot whose round trip is being measured. It was sent only once: after a resend, it is unclear which copy was answered.
     private var roundTripSample: SlotTime?
     /// The value of `acknowledged` when the follower last answered a heartbeat that was sent after all entries in flight. If the next such
     /// reply shows no progress, an entry was lost.
@@ -31,7 +29,7 @@ struct SendWindow: Hashable, Sendable {
     init(first: Slot, _ settings: Settings, at now: Instant) {
         acknowledged = first.previous
         sentUpTo = first.previous
-        next = first
+        nextSlotToSend = first
         sentAt = now
         retransmitTimerStartedAt = now
         bytesInFlightMax = settings.bytesInFlightMax
@@ -40,21 +38,24 @@ struct SendWindow: Hashable, Sendable {
 
     /// Prepares the window for sending. `start` is the first slot that the leader can send from memory.
     mutating func resume(from start: Slot, at now: Instant) {
-        next = max(next, start)
-        if next == acknowledged.next { retransmitTimerStartedAt = now }
+        nextSlotToSend = max(nextSlotToSend, start)
+        if nextSlotToSend == acknowledged.next { retransmitTimerStartedAt = now }
     }
 
     /// The next slot to send. Nil if everything up to `last` is sent, or the window is full.
     func nextSlot(through last: Slot, alpha: Int) -> Slot? {
-        next <= last && bytesInFlight < bytesInFlightMax && acknowledged.distance(to: next) <= alpha ? next : nil
+        nextSlotToSend <= last && bytesInFlight < bytesInFlightMax && acknowledged.distance(to: nextSlotToSend) <= alpha
+            ? nextSlotToSend : nil
     }
 
     mutating func recordSent(_ entries: [Entry], _ settings: Settings, at now: Instant) {
         let byteCount = entries.byteCount
-        if byteCount >= settings.streamedMessageBytesMin { streamedMessages.recordSent(next...next.advanced(by: entries.count - 1)) }
-        next = next.advanced(by: entries.count)
-        if next.previous > sentUpTo {
-            sentUpTo = next.previous
+        if byteCount >= settings.streamedMessageBytesMin {
+            streamedMessages.recordSent(nextSlotToSend...nextSlotToSend.advanced(by: entries.count - 1))
+        }
+        nextSlotToSend = nextSlotToSend.advanced(by: entries.count)
+        if nextSlotToSend.previous > sentUpTo {
+            sentUpTo = nextSlotToSend.previous
             roundTripSample = roundTripSample ?? SlotTime(slot: sentUpTo, sentAt: now)
         }
         bytesInFlight += byteCount
@@ -64,7 +65,7 @@ struct SendWindow: Hashable, Sendable {
     mutating func acknowledge(upTo slot: Slot, in log: Log, _ settings: Settings, at now: Instant) {
         guard slot > acknowledged else { return }
         var passed = acknowledged.next
-        while passed <= slot, passed < next {
+        while passed <= slot, passed < nextSlotToSend {
             bytesInFlight -= log[passed]?.byteCount ?? 0
             passed = passed.next
         }
@@ -75,8 +76,8 @@ struct SendWindow: Hashable, Sendable {
         retransmitTimerStartedAt = now
         bytesInFlightMax = min(bytesInFlightMax * 2, settings.bytesInFlightMax)
         acknowledged = slot
-        next = max(next, slot.next)
-        bytesInFlight = next == slot.next ? 0 : max(0, bytesInFlight)
+        nextSlotToSend = max(nextSlotToSend, slot.next)
+        bytesInFlight = nextSlotToSend == slot.next ? 0 : max(0, bytesInFlight)
         if streamedMessages.isLossProven(byAcknowledgementUpTo: slot) { rewind(settings) } else { streamedMessages.acknowledge(upTo: slot) }
     }
 
@@ -86,7 +87,7 @@ struct SendWindow: Hashable, Sendable {
     /// index stops short of entries that are still on their way by stream. That holds only if the leader has sent all chosen entries, and
     /// could resend them from memory.
     func chosenIndexToAnnounce(of chosenUpTo: Slot, in log: Log) -> Slot {
-        guard let first = streamedMessages.firstSlot, chosenUpTo < next, log.start <= acknowledged.next else { return chosenUpTo }
+        guard let first = streamedMessages.firstSlot, chosenUpTo < nextSlotToSend, log.start <= acknowledged.next else { return chosenUpTo }
         return min(chosenUpTo, max(acknowledged, first.previous))
     }
 
@@ -104,7 +105,7 @@ struct SendWindow: Hashable, Sendable {
     /// Restarts sending after the last acknowledged slot, but with a window of only one message: the link may just be slow, and the other
     /// messages may still arrive.
     mutating func rewind(_ settings: Settings) {
-        next = acknowledged.next
+        nextSlotToSend = acknowledged.next
         roundTripSample = nil
         streamedMessages = StreamedMessages()
         bytesInFlight = 0
@@ -115,24 +116,24 @@ struct SendWindow: Hashable, Sendable {
     /// Returns true if a message seems lost: the follower has answered two heartbeats that were sent after the last `accept`, and has
     /// acknowledged nothing new within the timeout.
     mutating func detectLoss(heartbeatSentAt: Instant, at now: Instant) -> Bool {
-        let isOutstanding = acknowledged.next < next && heartbeatSentAt > sentAt
+        let isOutstanding = acknowledged.next < nextSlotToSend && heartbeatSentAt > sentAt
         let isRepeated = isOutstanding && acknowledgedAtLastHeartbeat == acknowledged
         acknowledgedAtLastHeartbeat = isOutstanding && !isRepeated ? acknowledged : nil
-        return isRepeated && now - retransmitTimerStartedAt >= timeout.span
+        return isRepeated && now - retransmitTimerStartedAt >= timeout.currentTimeout
     }
 
     /// Returns whether to resend the first unacknowledged entry now, after the follower has reported a gap. Resends of one slot are
     /// rate-limited, since each of them causes another report.
     mutating func tryBeginGapResend(entryBytes: Int, _ settings: Settings, at now: Instant) -> Bool {
         // If nothing is in flight, no resend is needed: the missing entry is the next to be sent anyway.
-        guard acknowledged.next < next else { return false }
+        guard acknowledged.next < nextSlotToSend else { return false }
         // A large entry travels by stream, where it may be overtaken but not lost. So wait as long as this link needs.
         let isDatagram = entryBytes <= settings.datagramBytesMax
         let wait = max(isDatagram ? .zero : timeout.measuredTimeout ?? .zero, settings.peerTimeout)
         if let lastGapResend, lastGapResend.slot >= acknowledged {
             guard now - lastGapResend.sentAt >= wait else { return false }
         } else if !isDatagram {
-            guard now - retransmitTimerStartedAt >= min(timeout.span, wait) else { return false }
+            guard now - retransmitTimerStartedAt >= min(timeout.currentTimeout, wait) else { return false }
         }
         lastGapResend = SlotTime(slot: acknowledged, sentAt: now)
         return true

@@ -11,7 +11,6 @@ struct StreamedMessages: Hashable, Sendable {
         case wait
         /// Resend the entries up to this slot. They either serve as a probe, or were sent by datagram before the oldest streamed message.
         case resend(through: Slot)
-        /// Assume that everything in flight is lost.
         case assumeLoss
     }
 

@@ -5,8 +5,7 @@ import DecreePaxos
 /// non-member keeps repeating those, so no retry needs a timer.
 struct LostMemberReplacement {
     enum Action {
-        /// This replica leads, and the given node has come back empty. Its new replica should replace its lost one, as with
-        /// `decree replace`.
+        /// This replica leads, and the given node came back empty. Its new replica should replace its lost one, as with `decree replace`.
         case replaceLostMember(NodeID)
         /// This empty replica is a witness, but the member that it has to replace was a full replica, or the reverse. Its cluster file was
         /// outdated. It has to be created again in the lost member's role.
@@ -46,8 +45,7 @@ struct LostMemberReplacement {
     /// drops such notices, since a lasting refusal would flood the server's log.
     mutating func suppressIfRepeated(_ notice: Notice) -> Bool {
         guard case .replacement(let node, let answer) = notice else { return false }
-        // Suppress `changeInFlight` after an accepted request: the new replica keeps asking to join until the change that admits it takes
-        // effect.
+        // Suppress `changeInFlight` after an accepted request: the new replica keeps asking to join until that change takes effect.
         if case .proposed? = lastReplacementAnswers[node], answer == .refused(.changeInFlight) { return true }
         return lastReplacementAnswers.updateValue(answer, forKey: node) == answer
     }

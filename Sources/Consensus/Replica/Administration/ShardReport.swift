@@ -159,7 +159,6 @@ package struct ShardReport: Hashable, Sendable {
 
 /// A problem with tables, snapshots or clocks that an operator should know of. Problems of the Paxos group come as a `Notice` instead.
 package enum ShardProblem: Hashable, Sendable {
-    /// A node's table differs from those of a quorum.
     case tableDiffersFromQuorum(NodeID, at: Slot)
     /// The replicas' tables differ, and no quorum agrees on one table hash.
     case tablesDifferWithoutQuorum(TableDispute)
@@ -169,6 +168,5 @@ package enum ShardProblem: Hashable, Sendable {
     case noDiskSpaceForSnapshot(DiskShortage)
     /// The node needs a snapshot, but runs a release that is too old to read this node's snapshots.
     case releaseTooOldForSnapshot(NodeID)
-    /// The clock by which the shard's keys expire is ahead of a quorum's wall clocks.
     case expiryClockAheadOfWallClocks(milliseconds: Int64)
 }

@@ -94,7 +94,6 @@ final class BackupRequests {
         }
     }
 
-    /// Answers a follower's query for the slot at which the log ends.
     func answerLogEndQuery(token: UInt64, send: @escaping (ServiceMessage) -> Void) {
         findLogEnd { [replica] reply in
             guard case .integerResult(let slot) = reply else {

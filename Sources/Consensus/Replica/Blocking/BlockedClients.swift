@@ -39,8 +39,7 @@ final class BlockedClients {
         guard replica.status.leads != nil else { return refuse(id) }
         let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.blockingLongPollTimeout)
         for earlier in queues.waiters(of: waiter.client) where earlier.id == id { queues.remove(earlier) }
-        // If a woken client asks to wait again, it has failed to take the element that was reserved for it. Release that element for
-        // others.
+        // If a woken client asks to wait again, it failed to take the element that was reserved for it. Release that element for others.
         releaseReservations(command.keys, of: waiter.client)
         queues.insert(waiter)
         checkForAvailableElements()
@@ -74,8 +73,7 @@ final class BlockedClients {
 
     // MARK: Changes of leader, changed keys and timeouts
 
-    /// Refuses all waiting requests if this replica no longer leads, so that their nodes retry at the new leader. Only a leader wakes
-    /// clients.
+    /// Refuses all waiting requests if this replica no longer leads, so their nodes retry at the new leader. Only a leader wakes clients.
     func refuseAllUnlessLeader() {
         guard needsKeyChangeReports, replica.status.leads == nil else { return }
         reservations = ElementReservations()
@@ -134,8 +132,7 @@ final class BlockedClients {
             guard let self else { return }
             isElementCheckInFlight = false
             if outcome == .failed(.keysElsewhere) {
-                // Some of the keys have moved to another shard. End the requests, so that the clients' nodes send them again, to the right
-                // shard.
+                // Some keys have moved to another shard. End the requests, so that the clients' nodes send them again, to the right shard.
                 for waiter in questions.flatMap(queues.waiters(waitingFor:)) { answer(waiter, isWoken: false) }
                 return checkForAvailableElements()
             }

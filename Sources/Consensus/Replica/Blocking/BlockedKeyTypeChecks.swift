@@ -54,8 +54,7 @@ final class BlockedKeyTypeChecks {
         while let (waiter, read) = queuedChecks.first, waiter.isRemovedFromQueues || readsInFlight.count < Self.readsInFlightMax {
             queuedChecks.removeFirst()
             guard !waiter.isRemovedFromQueues else { continue }
-            // A node sends a request again if the answer is overdue. If a read for the same request is in flight already, let it serve
-            // both.
+            // A node resends a request if the answer is overdue. If a read for the same request is in flight already, let it serve both.
             let earlier = readsInFlight[waiter.id]?.read
             readsInFlight[waiter.id] = (waiter, earlier ?? read)
             guard earlier == nil else { continue }
@@ -69,7 +68,6 @@ final class BlockedKeyTypeChecks {
         }
     }
 
-    /// Handles the answer if it belongs to a type check. Returns whether it does.
     func handleAnswerIfOwn(_ answer: ReplicaAnswer) -> Bool {
         switch answer {
         case .readAnswered(let id, let outcome): handleOutcomeIfOwn(outcome, of: id)

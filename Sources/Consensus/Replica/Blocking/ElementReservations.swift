@@ -37,12 +37,11 @@ struct ElementReservations {
         reservationsByDeadline.append(reservation)
     }
 
-    mutating func endOldest(of key: Key) { if reservationsByKey[key] != nil { end(at: 0, of: key) } }
+    mutating func endOldest(of key: Key) { if reservationsByKey[key] != nil { endReservation(at: 0, of: key) } }
 
-    /// Ends the client's reservation on the key. Returns whether it had one.
     mutating func removeIfReserved(_ key: Key, for client: Waiter.ClientID) -> Bool {
         guard let index = reservationsByKey[key]?.firstIndex(where: { $0.client == client }) else { return false }
-        end(at: index, of: key)
+        endReservation(at: index, of: key)
         return true
     }
 
@@ -53,7 +52,7 @@ struct ElementReservations {
         return first.key
     }
 
-    private mutating func end(at index: Int, of key: Key) {
+    private mutating func endReservation(at index: Int, of key: Key) {
         reservationsByKey[key]?.remove(at: index).hasEnded = true
         if reservationsByKey[key]?.isEmpty == true { reservationsByKey[key] = nil }
         while reservationsByDeadline.first?.hasEnded == true { reservationsByDeadline.removeFirst() }

@@ -10,7 +10,6 @@ package struct GroupClock {
     /// How many nanoseconds this shared clock is ahead of the node's monotonic clock. Nil until this replica has learned the time.
     private var nanosecondsAheadOfMonotonic: Int64?
     private var lastAdjustedAt = Instant.zero
-    /// How many nanoseconds each node's wall clock is ahead of this node's monotonic clock.
     private var wallClockOffsetsFromMonotonic: [NodeID: Int64] = [:]
     private var wallClockLastHeardAt: [NodeID: Instant] = [:]
     /// The total by which `DECREE RESETCLOCK` commands have set the expiry time back. This clock never jumps back. Instead it runs this far
@@ -48,8 +47,7 @@ package struct GroupClock {
     var offsetFromMonotonic: OffsetFromMonotonic? { nanosecondsAheadOfMonotonic.map(OffsetFromMonotonic.init) }
     var isTimeKnown: Bool { nanosecondsAheadOfMonotonic != nil }
 
-    /// Reads this clock, in milliseconds since 1970. Nil until this replica has learned the time from a leader or from a quorum's wall
-    /// clocks.
+    /// Reads this clock, in Unix milliseconds. Nil until this replica has learned the time from a leader or from a quorum's wall clocks.
     package func unixMilliseconds(at now: Instant) -> UInt64? { offsetFromMonotonic?.unixMilliseconds(at: now) }
 
     /// The instant of the node's monotonic clock at which this clock will show `time`.
@@ -84,8 +82,7 @@ package struct GroupClock {
         }
     }
 
-    /// Moves this clock forward to `time` if it is behind, as when a log entry carries a later time. Does nothing if the clock is not set
-    /// yet.
+    /// Moves this clock forward to `time` if it is behind, as when a log entry carries a later time. Does nothing if the clock is not set.
     package mutating func advance(toAtLeast time: UInt64, at now: Instant) {
         guard let nanosecondsAheadOfMonotonic else { return }
         self.nanosecondsAheadOfMonotonic = max(

@@ -26,10 +26,9 @@ final class KeyExpiry {
         var nextKeyExpiryTime: UInt64? = 0
         /// The newest group clock time that this leader has written into a proposed command.
         var newestProposedClockTime: UInt64 = 0
-        /// The search for expired keys that the table is running, if any.
         var runningSearch: ExpiredKeySearch?
         var removalsLagBehindTTLWrites: Bool = false
-        /// The voters whose wall clocks steer the group clock. This and `roundTripIfQuorumIsDistant` are refreshed each time that clock is
+        /// The voters whose wall clocks steer the group clock. This and `roundTripIfQuorumIsDistant` are refreshed when that clock is
         /// slewed.
         var clockVoters: VoterSet?
         var roundTripIfQuorumIsDistant: TimeSpan?
@@ -183,7 +182,6 @@ final class KeyExpiry {
         leaderState.lastSearchTime = time
     }
 
-    /// The next moment at which `tick` has something to do.
     func nextTickAt(under ballot: Ballot?) -> Instant {
         guard ballot != nil, leaderState.ballot == ballot, let dueAt = nextSearchDueTime else { return .distantFuture }
         // If the group clock is not set, as after a machine pause, wake up for the next attempt to set it. Nothing else would wake an idle

@@ -14,8 +14,7 @@ struct MachinePauseDetector {
     /// The shortest pause that is detected: the wall clock's resolution, plus a margin. Shorter pauses are mostly harmless, since followers
     /// honour a lease for about this much longer than the leader uses it.
     private static let pauseThresholdNanoseconds: Int64 = 5_000_000
-    /// How far the wall clock may drift from the monotonic clock without counting as a pause, in thousandths of the time between two
-    /// samples.
+    /// How far the wall clock may drift from the monotonic clock without counting as a pause, in thousandths of the time between samples.
     private static let clockDriftPerMilleMax: Int64 = 20
 
     mutating func detectPause(_ timing: any Clocks) -> Bool {

@@ -33,8 +33,8 @@ package struct ShardLimits: Hashable, Sendable {
     package var workUnitsPerStepMax: UInt16 = 12_000
     /// The most elements of a collection that one read fetches, when a split or merge copies keys to another shard.
     package var keyMoveElementsPerReadMax = 4096
-    /// The most bytes of rows in one log entry, when a split or merge copies keys to another shard. `TransferStepSize` raises this while clients
-    /// wait for the copy.
+    /// The most bytes of rows in one log entry, when a split or merge copies keys to another shard. `TransferStepSize` raises this while
+    /// clients wait for the copy.
     package var keyMoveBytesPerEntryMax: Int = 256 << 10
     /// How long a node's session with the shard lasts without a command, measured by the timestamps of log entries. The node renews an idle
     /// session after a third of this time.

@@ -9,7 +9,6 @@ package struct ShardQueueLengths: Hashable, Sendable {
     package var unansweredClientWrites: Int = 0
     package var unansweredClientReads: Int = 0
     package var pendingLocalReads: Int = 0
-    /// Commands that wait for the group to raise its feature level.
     package var commandsAwaitingFeatureLevel: Int = 0
     package var leaderHandoverWaiters: Int = 0
     /// Open requests of peers and operators for snapshots and their chunks.

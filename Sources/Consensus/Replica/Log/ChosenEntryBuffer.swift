@@ -26,8 +26,7 @@ package struct ChosenEntryBuffer {
     }
 
     package mutating func takeEntries() -> [SlottedEntry] {
-        // An installed snapshot may already be ahead of these entries. `givenToTableUpTo` then keeps its higher value, and the table skips
-        // them.
+        // An installed snapshot may be ahead of these entries. `givenToTableUpTo` then keeps its higher value, and the table skips them.
         if let last = entries.last { markGivenToTable(upTo: last.slot) }
         defer { entries = [] }
         return entries

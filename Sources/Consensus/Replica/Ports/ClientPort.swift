@@ -5,8 +5,7 @@ package import DecreeShardState
 
 /// Executes the commands of this node's clients on one shard, wherever that shard's replicas are.
 package protocol CommandExecutor: AnyObject {
-    /// Whether this node is known to apply the shard's log. If so, it gets its commands' outcomes from its own table, and not from the
-    /// leader.
+    /// Whether this node is known to apply the shard's log. If so, it gets its commands' outcomes from its own table, not from the leader.
     var hasLocalTable: Bool { get }
     /// The commands that are held up in this shard, for `DECREE WAITS`. It lists only those that this node knows of on this thread.
     var waitingCommands: [WaitingCommand] { get }

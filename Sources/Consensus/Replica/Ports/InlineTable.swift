@@ -30,7 +30,6 @@ package struct InlineReadRequirements: Hashable, Sendable {
     /// The longest value that `withStringValue` passes on. The limit is low because the table stays locked while the caller uses the bytes.
     package static let borrowedValueBytesMax: Int = 1024
 
-    /// The table refuses the read unless it has applied this slot.
     package let requiredAppliedSlot: Slot
     package let readTime: ReadTime
 

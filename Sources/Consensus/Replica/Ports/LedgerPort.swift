@@ -5,8 +5,7 @@ package import DecreePaxos
 package protocol LedgerPort: AnyObject {
     /// Commits and syncs a write. The event `ledgerCommitted` follows. At most one write is in flight at a time.
     func commit(_ write: LedgerWrite)
-    /// Reads consecutive log entries from slot `from`, and stops at `through` or at `byteLimit` bytes. The event `ledgerEntriesRead`
-    /// follows.
+    /// Reads consecutive log entries from slot `from`, up to `through` or `byteLimit` bytes. The event `ledgerEntriesRead` follows.
     func read(_ request: LedgerReadRequest)
     /// Lets the ledger delete its log entries up to `upTo`, all together, during a later commit or while it is idle. While the log exceeds
     /// its size limit, the ledger also deletes later entries, a few at a time. It never goes beyond `durableUpTo`, the slot up to which the

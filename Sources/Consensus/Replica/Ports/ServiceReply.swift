@@ -63,7 +63,7 @@ package enum ServiceFailure: Hashable, Sendable {
         return .indeterminate("the task was cancelled before the answer came: the write may have happened")
     }
 
-    /// The failure of a command that needs a feature level which the group has not reached.
+    /// The failure of a write whose group is led by the last release, and is still below `FeatureLevel.floor`.
     package static let heldBelowFloor: ServiceFailure = .unavailable(
         "a member has not run decree \(FeatureLevel.floor.release) yet, so nothing happened: upgrade the leader, which decree status names")
 
@@ -89,8 +89,7 @@ extension ServiceFailure {
 }
 
 extension ServiceFailure {
-    /// The failure of a read from this node's own table, if that is older than the staleness bound. `age` is nil if the table's age is
-    /// unknown.
+    /// The failure of a read from this node's own table, if that is older than the staleness bound. `age` is nil if unknown.
     static func replicaTooStale(_ shard: String, age: TimeSpan?, bound: TimeSpan) -> ServiceFailure {
         let state = age.map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
         return .replicaTooStale(

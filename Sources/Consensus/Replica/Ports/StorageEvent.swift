@@ -11,7 +11,8 @@ package enum StorageEvent: Sendable {
     case entriesApplied(upTo: Slot, [AppliedCommand])
     /// The table has reached one of the slots at which it hashes its rows, so that replicas can compare their tables.
     case periodicTableHashReady(TableHash)
-    /// Answers `TablePort.requestTableHash`. The hash is nil if the slot has not been applied yet, or is so old that its hash is no longer kept.
+    /// Answers `TablePort.requestTableHash`. The hash is nil if the slot has not been applied yet, or is so old that its hash is no longer
+    /// kept.
     case requestedTableHashReady(TableHash?)
     case readsAnswered([Outcome])
     /// The table has dropped this many of its oldest pending reads, so no `readsAnswered` event will cover them.

@@ -3,8 +3,7 @@ package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 
-/// The table, which holds the keys and values. It applies entries in slot order. A read sees all entries that the table was given before
-/// it.
+/// The table, which holds the keys and values. It applies entries in slot order. A read sees all entries given to the table before it.
 package protocol TablePort: InlineTable {
     /// The size of the table's data at its last checkpoint, which is about the size of a snapshot. 0 before the first checkpoint.
     var byteCount: Int { get }
@@ -65,8 +64,7 @@ package protocol RowsView: AnyObject, Sendable {
     func row(of key: Key) throws -> FoundRow?
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes?
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
-    /// Answers a query from this view's rows. `machine` must be from the same moment. Keys expire as of the newest time in an applied
-    /// entry.
+    /// Answers a query from this view's rows. `machine` must be from the same moment. Keys expire as of the newest applied entry's time.
     func answer(_ query: Query, _ machine: StateMachine) throws -> Outcome
     /// Calls `body` with the view's rows. `body` has to be short, since closing the view waits for it.
     func withRows<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value

@@ -60,8 +60,7 @@ package final class BudgetedRows {
             }
         if let firstError, !(firstError is NeedsOwnThreadError || firstError is KeysLockedError) { throw firstError }
         // Discard the result of a procedure that was stopped at a limit. It may have got there only because the predicted effects of
-        // unapplied commands were wrong. Nothing would detect that, since an error reply is logged without checking the rows that were
-        // read.
+        // unapplied commands were wrong. Nothing detects that, since an error reply is logged without checking the rows that were read.
         return firstError == nil && result?.wasInterrupted == false ? result : nil
     }
 

@@ -30,8 +30,7 @@ struct ScriptKeyClaim {
     static var exclusive: ScriptKeyClaim { ScriptKeyClaim(keys: .allKeys(isExclusive: true), isExclusive: true) }
 }
 
-/// A leader's record of commands that have failed and will be sent again. It only helps the next attempt to succeed, so it is safe to
-/// forget.
+/// A leader's record of commands that have failed and will be resent. It only helps the next attempt to succeed, so it is safe to forget.
 final class FailedAttempts {
     private struct Claims {
         var current = ScriptKeyClaim()

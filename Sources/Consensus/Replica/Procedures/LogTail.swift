@@ -8,8 +8,7 @@ import DequeModule
 /// script sees the rows as they will be at its own position in the log. To stage a command is to run it in advance on an in-memory overlay
 /// (`StagedTable`), which happens only once a script needs one of its keys. Confined to the table's thread.
 ///
-/// This is only a forecast, and safety does not rest on it: a script's log entry names the rows that it has read, and fails if those
-/// differ.
+/// This is only a forecast, and safety does not rest on it: a script's log entry names the rows that it read, and fails if those differ.
 final class LogTail {
     /// The state that passes from one `ProcedureJob` to the next.
     struct SavedState: Sendable {
@@ -209,7 +208,6 @@ final class LogTail {
         return willLockAnyKey(readWriteSet) || stateMachine.deferred.isBlockedByLocks(readWriteSet)
     }
 
-    /// Whether an unapplied command may change the key.
     func hasUnappliedWrite(_ key: HashedKey) -> Bool {
         unappliedLog.lastAllKeysWriteIndex >= unappliedLog.firstEntryIndex || unappliedLog.entryIndexesByKey[key] != nil
     }

@@ -4,16 +4,14 @@ import DecreeRows
 import DecreeShardState
 import Synchronization
 
-/// Runs the next procedures of a leader's queue on the table's thread. Each sees the effects of the commands that come before it in the
-/// log.
+/// Runs the next procedures of a leader's queue on the table's thread. Each sees the effects of the commands before it in the log.
 final class ProcedureJob: TableJob {
     enum ProcedureVerdict: Sendable {
         /// The procedure is done, and this encoded command replaces it in the log.
         case producedLogEntry([UInt8])
         /// The procedure has to run on its own thread. The job has skipped the later commands of its session.
         case needsOwnThread
-        /// The procedure has to wait, since some of these keys are locked or will be. The job has skipped the later commands of its
-        /// session.
+        /// The procedure has to wait, since some of the keys are locked or will be. The job has skipped the later commands of its session.
         case awaitsLockedKeys(ReadWriteSet)
     }
 
@@ -141,8 +139,7 @@ private struct JobExecution {
         if let predecessor = call.predecessorToWaitFor, logTail.isAwaitingLocks(predecessor) { return .awaitsLockedKeys(ReadWriteSet()) }
         let procedure: Procedure? = if case .procedure(let procedure) = call.body { procedure } else { nil }
         // If the last attempt failed because the rows that it had read did not match the table's, use the slow-script thread. Here, the
-        // prediction of unapplied writes might be wrong again. This does not apply if it failed only because the session's previous command
-        // did.
+        // prediction of unapplied writes might be wrong again. But not if it failed only because the session's previous command did.
         if procedure != nil, !job.leaderState.commandsFailedByConflict.isEmpty, job.leaderState.commandsFailedByConflict.contains(call.id),
             !job.leaderState.commandsFailedByConflict.contains(
                 CommandID(session: call.id.session, sequence: call.previousSequenceInSession))

@@ -5,8 +5,8 @@ import DecreeShardState
 
 extension ScriptRead {
     /// Makes a read that runs the procedure without a log entry (docs/internals/scripts.md, "Scripts that write nothing"). If the run
-    /// writes, or can't safely count as a read, it answers `needsLogEntry`, and the node sends the script again as a write. Like any read, it
-    /// has to wait until the table has applied the slot that `horizon` requires for its declared keys.
+    /// writes, or can't safely count as a read, it answers `needsLogEntry`, and the node sends the script again as a write. Like any read,
+    /// it has to wait until the table has applied the slot that `horizon` requires for its declared keys.
     init(_ procedure: Procedure, port: any BudgetedProcedurePort, below horizon: ReadHorizon, level: FeatureLevel, stepsMax: Int) {
         let reached = horizon.slotToAwait(for: procedure.keys)
         self.init(procedure) { applied, machine, readTime in

@@ -26,8 +26,7 @@ package final class ScriptTableView: Sendable {
         var includesUnclaimedKeys = false
         /// Whether the run has seen the writes of an earlier slow script that are not applied yet. Those may still fail.
         var includesUnappliedWrites = false
-        /// Whether the run has seen a key or field as expired before any log entry recorded that time. A later entry may still find it
-        /// unexpired.
+        /// Whether the run has seen a key or field as expired before any log entry recorded that time. A later entry may still find it.
         var includesUnloggedExpiry = false
         var failure: Failure?
     }
@@ -68,7 +67,7 @@ package final class ScriptTableView: Sendable {
 
     /// Returns the key's row, or nil if it has none or has expired.
     package func row(of key: Key) throws -> FoundRow? {
-        let row: FoundRow? = try read { rows, usage in
+        let row: FoundRow? = try withOpenView { rows, usage in
             try claimKey(key, &usage)
             let unapplied = unappliedRows.isEmpty ? nil : unappliedRows[key]
             if unapplied != nil { usage.includesUnappliedWrites = true }
@@ -82,18 +81,18 @@ package final class ScriptTableView: Sendable {
 
     package func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
         timeLimit.recordElementReads(count: 1)
-        return try read { rows, _ in try rows.element(at: subkey, of: collection) }
+        return try withOpenView { rows, _ in try rows.element(at: subkey, of: collection) }
     }
 
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        let elements = try read { rows, _ in try rows.elements(in: range, of: collection, limit: limit) }
+        let elements = try withOpenView { rows, _ in try rows.elements(in: range, of: collection, limit: limit) }
         timeLimit.recordElementReads(count: elements.count)
         return elements
     }
 
     /// Answers a query for a list or count of all keys, for the function libraries, or for the versions of watched keys.
     package func answer(_ query: Query) throws -> Outcome {
-        try read { rows, usage in
+        try withOpenView { rows, usage in
             for key in query.keys.all { try claimKey(key, &usage) }
             if Command.query(query).concernsAllKeys, usage.preconditions.keySet == nil { try claimAllKeys(of: rows, &usage) }
             let outcome = try rows.answer(query, stateMachine)
@@ -113,7 +112,7 @@ package final class ScriptTableView: Sendable {
 
     /// Gives `body` access to all rows, without recording which ones it reads. Use it only for a run whose writes are not logged.
     func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
-        try read { rows, usage in
+        try withOpenView { rows, usage in
             if usage.preconditions.keySet == nil { try claimAllKeys(of: rows, &usage) }
             return try rows.withRows(body)
         }
@@ -142,7 +141,7 @@ package final class ScriptTableView: Sendable {
         usage.preconditions.keySet = Preconditions.digest(of: try rows.answer(.keySet, stateMachine))
     }
 
-    private func read<Value: Sendable>(_ body: (any RowsView, inout Usage) throws -> Value) throws -> Value {
+    private func withOpenView<Value: Sendable>(_ body: (any RowsView, inout Usage) throws -> Value) throws -> Value {
         try state.withLock { state in
             do {
                 guard let rows = state.rows else { throw Failure.closed }

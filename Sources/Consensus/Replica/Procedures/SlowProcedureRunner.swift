@@ -12,8 +12,7 @@ final class SlowProcedureRunner {
 
     private final class Run {
         enum Phase {
-            /// The run waits to open its view until the table has been given the proposal `last`, and every other entry that the call has
-            /// to see.
+            /// The run waits to open its view until the table has the proposal `last`, and every other entry that the call has to see.
             case awaitingEarlierWrites(last: ProposalSummary?)
             case openingView
             case readingView(ScriptTableView)
@@ -117,8 +116,7 @@ final class SlowProcedureRunner {
         let elapsed = now - run.startedAt
         let limit = run.timeLimit.current
         if elapsed >= procedureTimeout / 2, elapsed < limit { lastProgressAt = now }
-        // The Lua engine stops a script at its time limit by itself. This is a fallback in case its thread hangs, so it waits a little
-        // longer.
+        // The Lua engine stops a script at its time limit by itself. This is in case its thread hangs, so it waits a little longer.
         guard elapsed >= limit + procedureTimeout / 10 else { return }
         answerWithError(run.waiter, "ERR the script has run for longer than its limit: nothing was written", or: .tooMuchWork)
     }
@@ -193,7 +191,7 @@ final class SlowProcedureRunner {
         run.level = replica.status.level
         run.clockResetOffset = replica.expiry.totalClockSetback
         run.isViewLinearizable = run.call.mayBeAnsweredAsRead(from: machine) && replica.holdsLeaseAndKnowsGroupClock
-        let completion: (ProcedureResult?) -> Void = { [weak self] in self?.finish(run, on: view, with: $0) }
+        let completion: (ProcedureResult?) -> Void = { [weak self] in self?.finishRun(run, on: view, with: $0) }
         switch run.call.body {
         case .procedure(let procedure): scriptEngine.run(procedure, on: view, killCalls: run.scriptKillCallsAtStart, completion: completion)
         case .longTransaction(let transaction): scriptEngine.runOnScriptThread({ transaction.result(on: view) }, completion: completion)
@@ -204,7 +202,7 @@ final class SlowProcedureRunner {
 
     // MARK: Ending a run
 
-    private func finish(_ run: Run, on view: ScriptTableView, with result: ProcedureResult?) {
+    private func finishRun(_ run: Run, on view: ScriptTableView, with result: ProcedureResult?) {
         view.close()
         guard isStillCurrent(run) else { return releaseScriptThread() }
         let usage = view.usage

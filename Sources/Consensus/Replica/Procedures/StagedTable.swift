@@ -104,8 +104,7 @@ final class StagedTable: Rows {
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         try chargeLuaSteps(Self.rowCostInLuaSteps)
-        // Read no more than the budget pays for. If that cuts the result short, the charge below throws, so no caller sees a partial
-        // result.
+        // Read no more than the budget pays for. If that truncates the result, the charge below throws, so no caller sees a partial result.
         let limit = min(limit, luaStepsLeft / Self.elementCostInLuaSteps + 1)
         let layers = overlay.elementsByCollectionID[collection].map { [$0] } ?? []
         let found = try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in

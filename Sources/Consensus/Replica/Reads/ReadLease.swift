@@ -49,8 +49,7 @@ package final class ReadLease: Sendable {
     package func leasedTableIfValid(wrapping table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
         let pauseCount = sharedLeases.pollMachinePauseCount(clocks)
         var guarded: HorizonGuardedTable?
-        // Read the clock while holding the lock, so that the lease can't be replaced or ended between reading its terms and reading the
-        // time.
+        // Read the clock while holding the lock, so that the lease can't be replaced or ended between reading its terms and the time.
         let checked: (terms: Terms, now: Instant)? = state.withLock { state in
             guard let terms = state.terms else { return nil }
             if terms.lastPossiblyChosenSlot > terms.chosenUpTo { guarded = HorizonGuardedTable(table, below: state.horizon) }
@@ -79,14 +78,13 @@ package struct LeasedTable {
         self.featureLevel = featureLevel
     }
 
-    /// Answers the query directly, on the calling thread. Returns nil, without any effect, if it has to go through the replica's queue
-    /// instead.
+    /// Answers the query directly, on the calling thread. Returns nil, with no effect, if it has to go through the replica's queue instead.
     package func answer(_ query: Query) -> Outcome? {
         featureLevel.allows(.query(query)) ? table.answerInline(query, at: readRequirements) : nil
     }
 
-    /// Passes the key's string to `body` without a copy, as `InlineTable.withStringValue` does. Returns false if the read has to go through the
-    /// replica's queue.
+    /// Passes the key's string to `body` without a copy, as `InlineTable.withStringValue` does. Returns false if the read has to go through
+    /// the replica's queue.
     package func withStringValue(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         table.withStringValue(of: key, at: readRequirements, to: body)
     }

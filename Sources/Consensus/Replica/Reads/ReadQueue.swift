@@ -13,7 +13,6 @@ struct ReadQueue {
     static let queriesPerTableBatch = 16
 
     private var pipelines: [ReadPipeline.ID: ReadPipeline] = [:]
-    /// The IDs of the clients' reads in all pipelines.
     private var clientQueryIDs: Set<QueryID> = []
     private var pipelinedReadCount = 0
     /// The pipelines whose next read waits until the table has been given the entries up to `requiredSlot`, ascending by that slot.
@@ -27,8 +26,8 @@ struct ReadQueue {
     private(set) var earliestReadTimeOfBatch: UInt64?
     /// When the table last answered a read, or was sent one while it was idle.
     private var lastTableProgressAt: Instant = .zero
-    /// The pipelines that are paused because their first read is too long for the table's thread. They take turns on another thread, with one
-    /// read each, so a connection's many long reads don't delay those of another.
+    /// The pipelines that are paused because their first read is too long for the table's thread. They take turns on another thread, with
+    /// one read each, so a connection's many long reads don't delay those of another.
     var pipelinesAwaitingLongRead: Deque<ReadPipeline> = []
     var runningLongRead: ReadPipeline.StartedRead?
     /// The pipelines whose first read has found a key that has expired by the clock, but not yet by the timestamps in the log. They are

@@ -220,8 +220,7 @@ final class ReplicaReads {
         queue.sendBatch(to: table, at: expiryClock(at: now, atLeast: queue.earliestReadTimeOfBatch), now: now)
     }
 
-    /// The time against which the reads that go to the table now check TTLs. `earliest` is a lower bound, and nil if no read is
-    /// linearizable.
+    /// The time against which the reads sent to the table now check TTLs. `earliest` is a lower bound, and nil if no read is linearizable.
     private func expiryClock(at now: Instant, atLeast earliest: UInt64?) -> ReadTime {
         let time = max(expiry.groupClockTime(at: now) ?? 0, earliest ?? 0)
         guard time > 0 else { return ReadTime() }

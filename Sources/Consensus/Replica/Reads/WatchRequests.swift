@@ -17,8 +17,7 @@ final class WatchRequests {
 
     func recordWatchedKeys(_ keys: [[UInt8]], for id: QueryID) { watchedKeysByQuery[id, default: []].append(keys) }
 
-    /// Returns true if the answer belongs to a `WATCH`. This type then takes over delivering it, perhaps after giving absent keys a
-    /// version.
+    /// Returns true if the answer belongs to a `WATCH`. This type then delivers it, perhaps after giving absent keys a version.
     func handleAnswerIfOwn(_ answer: ReplicaAnswer) -> Bool {
         guard !watchedKeysByQuery.isEmpty else { return false }
         switch answer {

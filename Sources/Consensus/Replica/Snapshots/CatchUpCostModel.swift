@@ -29,7 +29,6 @@ package struct CatchUpCostModel: Hashable {
     package enum Method: Hashable {
         case sendLog
         case sendSnapshot
-        /// Send the log until the size of a suitable snapshot is known.
         case sendLogUntilSnapshotSizeIsKnown
     }
 

@@ -7,7 +7,8 @@ package import DecreeShardState
 /// Chunks are stored in order. After a lost chunk, a broken connection or a silent peer, it requests again from the point that the disk has
 /// reached.
 package struct SnapshotFetch: Hashable {
-    /// How long to wait for the next chunk of a transfer. Each timeout doubles this, up to `chunkGapTimeoutMax`, since the link may be slow.
+    /// How long to wait for the next chunk of a transfer. Each timeout doubles this, up to `chunkGapTimeoutMax`, since the link may be
+    /// slow.
     package static let initialChunkGapTimeout = TimeSpan.milliseconds(2000)
     private static let chunkGapTimeoutMax = TimeSpan.milliseconds(16_000)
     /// How long to wait for the first chunk before another peer is asked as well. A peer that reports progress with the snapshot gets
@@ -128,7 +129,7 @@ package struct SnapshotFetch: Hashable {
         case .installing: return []
         case .idle, .awaitingFirstChunk, .receiving, .backingOff:
             currentPeerIndex = 0
-            return restart(now)
+            return requestFirstChunk(now)
         }
     }
 
@@ -138,7 +139,7 @@ package struct SnapshotFetch: Hashable {
         switch phase {
         case .receiving(var transfer):
             guard node == currentPeer else { return [] }
-            guard transfer.matches(chunk) else { return chunk.slot == transfer.snapshotSlot ? restart(now) : [] }
+            guard transfer.matches(chunk) else { return chunk.slot == transfer.snapshotSlot ? requestFirstChunk(now) : [] }
             return acceptChunk(chunk, &transfer, now)
         case .awaitingFirstChunk, .backingOff:
             // Accept a first chunk from any peer. One that was asked earlier may answer late, because it had to make the snapshot first.
@@ -201,7 +202,7 @@ package struct SnapshotFetch: Hashable {
         switch phase {
         case .idle, .installing: return []
         case .awaitingFirstChunk: return tryNextPeer(now)
-        case .backingOff: return restart(now)
+        case .backingOff: return requestFirstChunk(now)
         case .receiving(var transfer):
             transfer.chunkGapTimeout = min(transfer.chunkGapTimeout * 2, Self.chunkGapTimeoutMax)
             return resumeAtNextPeer(&transfer, now)
@@ -257,7 +258,7 @@ package struct SnapshotFetch: Hashable {
         return requestMoreChunks(&transfer)
     }
 
-    private mutating func restart(_ now: Instant) -> [Action] {
+    private mutating func requestFirstChunk(_ now: Instant) -> [Action] {
         guard let requiredSnapshot, let currentPeer else {
             phase = .idle
             return []
@@ -272,7 +273,7 @@ package struct SnapshotFetch: Hashable {
     private mutating func tryNextPeer(_ now: Instant) -> [Action] {
         currentPeerIndex += 1
         failedRequestCount += 1
-        guard failedRequestCount.isMultiple(of: max(1, peers.count)) else { return restart(now) }
+        guard failedRequestCount.isMultiple(of: max(1, peers.count)) else { return requestFirstChunk(now) }
         let rounds = failedRequestCount / max(1, peers.count)
         let pause = min(Self.backoffMax, .milliseconds(Self.backoffMin.nanoseconds / 1_000_000 << min(Int64(rounds - 1), 8)))
         phase = .backingOff(until: now + pause)

@@ -28,8 +28,7 @@ package struct TableHashVotes: Hashable {
     package struct VoteResult: Hashable {
         /// A hash that a quorum has agreed on. The caller has to write it to the log, so that each replica can check its table against it.
         package var agreedHashToPropose: TableHash?
-        /// The nodes whose hash differs from the quorum's at this slot. A node is listed only once for each slot, however many votes
-        /// follow.
+        /// The nodes whose hash differs from the quorum's at this slot. A node is listed only once per slot, however many votes follow.
         package var nodesWithWrongHash: [NodeID] = []
 
         package init(agreedHashToPropose: TableHash? = nil, nodesWithWrongHash: [NodeID] = []) {
@@ -73,8 +72,8 @@ package struct TableHashVotes: Hashable {
         votesBySlot.compactMap(\.hashesDifferSince).min().map { $0 + Self.quorumWaitAfterMismatch } ?? .distantFuture
     }
 
-    /// Records a `TableDispute` if hashes have differed for `quorumWaitAfterMismatch` without any of them reaching a quorum. Returns it only if
-    /// none was recorded before, so that it is reported once.
+    /// Records a `TableDispute` if hashes have differed for `quorumWaitAfterMismatch` without any of them reaching a quorum. Returns it
+    /// only if none was recorded before, so that it is reported once.
     package mutating func tick(at now: Instant) -> TableDispute? {
         guard now >= deadline else { return nil }
         let isKnown = hashDispute != nil

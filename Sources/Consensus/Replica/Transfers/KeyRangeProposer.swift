@@ -61,7 +61,7 @@ final class KeyRangeProposer {
         settings = next
         limitsScriptsToPreMergeRange = !hasAnyRangeInLog && next.shard.keys.lower.lexicographicallyPrecedes(configuredRange.lower)
         scriptEngine?.setServedRanges(keys: limitsScriptsToPreMergeRange ? [configuredRange] : next.possiblyServedKeyRanges)
-        if limitsScriptsToPreMergeRange, leaderBallot != nil { retry(after: .zero) }
+        if limitsScriptsToPreMergeRange, leaderBallot != nil { scheduleRetry(after: .zero) }
     }
 
     func shardMapBecameKnown(isDirectoryClaimed: Bool) {
@@ -82,13 +82,13 @@ final class KeyRangeProposer {
         }
         guard replica.timing.now >= deadline else { return }
         deadline = .distantFuture
-        if replica.isServedKeyRangeUnknown, !tryProposeInitialRange() { return retry() }
+        if replica.isServedKeyRangeUnknown, !tryProposeInitialRange() { return scheduleRetry() }
         queryKeyTransfers { [weak self] reply in
             if let self, !isCurrentRangeInLog, leaderBallot == current { proposeRangeUnlessInLog(reply.decodedKeyTransfers) }
         }
     }
 
-    private func retryNowIfAwaitingRange() { if leaderBallot != nil, replica.isServedKeyRangeUnknown { retry(after: .zero) } }
+    private func retryNowIfAwaitingRange() { if leaderBallot != nil, replica.isServedKeyRangeUnknown { scheduleRetry(after: .zero) } }
 
     /// Proposes the initial key range of a shard that has begun empty. Returns false if that has to wait.
     private func tryProposeInitialRange() -> Bool {
@@ -119,7 +119,7 @@ final class KeyRangeProposer {
     }
 
     private func proposeRangeUnlessInLog(_ transfers: KeyTransfers?) {
-        guard let transfers else { return retry() }
+        guard let transfers else { return scheduleRetry() }
         if let own = transfers.incoming {
             hasAnyRangeInLog = true
             applySettings(settings)
@@ -127,15 +127,15 @@ final class KeyRangeProposer {
             guard !isCurrentRangeInLog else { return deadline = .distantFuture }
             // Change the key range in the log only once all peers are connected. That proves that they agree: a peer connects only if it
             // has the same configured ranges, and has checked at its start that none of its stored keys falls outside them.
-            guard settings.peers.allSatisfy(connectedNodes.contains) else { return retry() }
+            guard settings.peers.allSatisfy(connectedNodes.contains) else { return scheduleRetry() }
         }
         if replica.status.leads != nil {
             replica.proposeInternalCommand(.transfer(.claim(configuredBounds, isAwaited: awaitsKeysFromSplit)))
         }
-        if limitsScriptsToPreMergeRange { retry() }
+        if limitsScriptsToPreMergeRange { scheduleRetry() }
     }
 
-    private func retry(after delay: TimeSpan = KeyRangeProposer.retryDelay) {
+    private func scheduleRetry(after delay: TimeSpan = KeyRangeProposer.retryDelay) {
         deadline = replica.timing.now + delay
         replica.timing.scheduleEndOfIteration()
     }

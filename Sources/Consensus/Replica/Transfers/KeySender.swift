@@ -133,8 +133,7 @@ package final class KeySender {
         requests.tick()
     }
 
-    /// Queues changed keys to be copied again. After a flush, or if `changes` is nil because any key may have changed, the copy starts
-    /// over.
+    /// Queues changed keys to be copied again. After a flush, or if `changes` is nil (any key may have changed), the copy starts over.
     package func keysChanged(_ changes: KeyChanges?) {
         guard needsKeyChangeReports else { return }
         guard let changes, !changes.isFlushed else { return beginAttempt() }
@@ -203,7 +202,7 @@ package final class KeySender {
         guard endpoints.isMerge else { return readReceiverLevel { [self] in copyLibraries { [self] in runNextCopyStep() } } }
         writeToReceiver(.clear(attempt: attemptNumber, after: rowScanLimit.nextScanCursor(after: id, endpoints.readReceiver))) {
             [self] outcome in
-            guard case .integer(let next) = outcome else { return wait { $0.beginCopy(clearingAfter: id) } }
+            guard case .integer(let next) = outcome else { return runAfterDelay { $0.beginCopy(clearingAfter: id) } }
             if next == 0 { runNextCopyStep() } else { beginCopy(clearingAfter: UInt64(clamping: next)) }
         }
     }
@@ -246,7 +245,7 @@ package final class KeySender {
             let clientsWait = delaysClientWrites || hasHandedOverKeys
             reader.batchSizes.stepSize.adaptToWrite(rows, roundTrip: timing.now - sentAt, clientsWait: clientsWait)
             if reader.batchSizes.stepSize.needsLatencyProbe, !hasHandedOverKeys { send([]) } else { runNextCopyStep() }
-        case .outcome(.failed(.locked)): wait(Self.retryDelayIfLocked) { $0.send(rows) }
+        case .outcome(.failed(.locked)): runAfterDelay(Self.retryDelayIfLocked) { $0.send(rows) }
         case .outcome: scheduleNewAttempt()
         case .failed:
             sendRetryCount += 1
@@ -255,7 +254,7 @@ package final class KeySender {
             guard sendRetryCount <= (hasHandedOverKeys ? Self.sendRetryLimitWhileKeysUnserved : Self.sendRetryLimit) else {
                 return beginAttempt()
             }
-            wait { $0.send(rows) }
+            runAfterDelay { $0.send(rows) }
         }
     }
 
@@ -304,14 +303,14 @@ package final class KeySender {
         if !reader.throttle.delaysWritesUntilLocksEnd { releaseDelayedClientWrites() }
         // Wait for a script that runs on an extended time limit. If its keys moved now, its work would be lost, and the commands queued
         // behind it would still be at this shard after their keys have left.
-        guard !endpoints.isScriptWithExtraTimeRunning() else { return wait { $0.runNextCopyStep() } }
+        guard !endpoints.isScriptWithExtraTimeRunning() else { return runAfterDelay { $0.runNextCopyStep() } }
         requests.writeToOwnShard(.handOver(receiver: receiver.id.rawValue, attempt: attemptNumber)) { [self] outcome in
             guard outcome != .failed(.locked) else { return awaitLockRelease() }
             // Unless the keys were merely locked, let the delayed writes through. If a transaction that is overdue to commit or abort has
             // locked them, delaying writes would not end it sooner.
             releaseDelayedClientWrites()
             attemptPhase = .copying
-            guard outcome != .failed(.undecided) else { return wait(Self.retryDelayIfTransactionStalled) { $0.runNextCopyStep() } }
+            guard outcome != .failed(.undecided) else { return runAfterDelay(Self.retryDelayIfTransactionStalled) { $0.runNextCopyStep() } }
             guard case .integers(let numbers) = outcome, numbers.count == 2 else { return scheduleNewAttempt() }
             replicatedStage = .handingOver
             attemptPhase = .handedOver(time: UInt64(clamping: numbers[0] ?? 0), slotsUsed: UInt64(clamping: numbers[1] ?? 0))
@@ -325,7 +324,7 @@ package final class KeySender {
         let current = lockWait ?? HandOverLockWait(since: timing.now)
         attemptPhase = .awaitingLockRelease(current)
         reader.throttle.delaysWritesUntilLocksEnd = current.shouldDelayClientWrites(at: timing.now, holdMax: clientWriteDelayMax)
-        wait { $0.runNextCopyStep() }
+        runAfterDelay { $0.runNextCopyStep() }
     }
 
     /// Tells the receiver to start serving the keys. The command carries this shard's current time, so that keys which expired while no
@@ -384,11 +383,11 @@ package final class KeySender {
 
     private func scheduleNewAttempt(after delay: TimeSpan = KeySender.retryDelay) {
         releaseDelayedClientWrites()
-        wait(delay) { $0.beginAttempt() }
+        runAfterDelay(delay) { $0.beginAttempt() }
     }
 
     /// Calls `then` after the delay, unless the transfer is stopped or starts over first.
-    private func wait(_ delay: TimeSpan = KeySender.retryDelay, then: @escaping (KeySender) -> Void) {
+    private func runAfterDelay(_ delay: TimeSpan = KeySender.retryDelay, then: @escaping (KeySender) -> Void) {
         requests.schedule(after: delay) { [weak self] in if let self { then(self) } }
     }
 

@@ -6,7 +6,6 @@ import DecreeSharding
 
 /// Owns one `KeySender` for each shard that gets keys from this one. They run only while this node leads the shard.
 final class KeySenders {
-    /// The operations of the local replica that the senders need.
     struct ReplicaServices {
         let execute: (Command, _ isLocal: Bool, @escaping (ServiceReply) -> Void) -> Void
         let executorOfShard: (ShardID) -> (any CommandExecutor)?

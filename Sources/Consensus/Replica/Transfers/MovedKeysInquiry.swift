@@ -7,7 +7,6 @@ import DecreeSharding
 /// (docs/internals/moving-keys.md, "A shard that begins empty"). It asks every shard that these keys pass through according to the shard
 /// map, since the first receiver may have been lost too.
 final class MovedKeysInquiry {
-    /// One split or merge that moves keys to `receiver`.
     private struct SplitOrMerge: Hashable {
         let receiver: ShardID
         /// The shard that is merged into the receiver. Nil for a split.

@@ -39,13 +39,13 @@ package struct TransferEndpoints {
 
     var isMerge: Bool { mergeSourceShardID != nil }
 
-    func writeToOwnShard(_ step: TransferCommand, completion: @escaping Completion) { executeAtOwnShard(mutation(step), completion) }
+    func writeToOwnShard(_ step: TransferCommand, completion: @escaping Completion) { executeAtOwnShard(makeMutation(step), completion) }
 
     func writeToReceiver(_ step: TransferCommand, completion: @escaping Completion) {
-        executeAtReceiver(.mutation(mutation(step)), completion)
+        executeAtReceiver(.mutation(makeMutation(step)), completion)
     }
 
     func readReceiver(_ query: Query, completion: @escaping Completion) { executeAtReceiver(.query(query), completion) }
 
-    private func mutation(_ step: TransferCommand) -> Mutation { .transfer(mergeSourceShardID.map { .merge(of: $0, step) } ?? step) }
+    private func makeMutation(_ step: TransferCommand) -> Mutation { .transfer(mergeSourceShardID.map { .merge(of: $0, step) } ?? step) }
 }

@@ -63,7 +63,7 @@ final class TransferRowReader {
     /// Reads the rows that `read` names into the outbox, and then calls `then`. A failure goes to `TransferRequests.onFailure` instead.
     func perform(_ read: CopyBacklog.Read, then: @escaping () -> Void) {
         switch read {
-        case .scanKeyNames(let id): scan(after: id, then: then)
+        case .scanKeyNames(let id): scanNextPage(after: id, then: then)
         case .rowsOfKeys(let names): readKeys(names) { [self] in checkMissingRowsForDamage(then: then) }
         case .collectionRanges(let parts): readCollectionRanges(parts) { [self] in checkMissingRowsForDamage(then: then) }
         case .changedElements(let changes): readChangedElements(changes, then: then)
@@ -79,7 +79,7 @@ final class TransferRowReader {
         requests.readOwnTable(.movingRows(keys: [])) { _ in then() }
     }
 
-    private func scan(after id: UInt64, then: @escaping () -> Void) {
+    private func scanNextPage(after id: UInt64, then: @escaping () -> Void) {
         let cursor = rowScanLimit.nextScanCursor(after: id, requests.endpoints.readOwnTable)
         requests.readOwnTable(.scan(after: cursor, count: Self.rowsPerScan, pattern: nil, in: nil)) { [self] outcome in
             guard case .page(let next, let found) = outcome else { return requests.onFailure(.transient) }

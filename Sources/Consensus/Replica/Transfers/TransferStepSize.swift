@@ -14,8 +14,7 @@ struct TransferStepSize {
     /// latency. Only the time beyond it is spent in queues, where it can delay heartbeats on the same link.
     private let toleratedQueueingDelay: TimeSpan
     private var fastestRoundTrip: TimeSpan?
-    /// The amount of network latency that allows a write to grow by one base size. At 80 ms, for example, a write may be four times that
-    /// size.
+    /// The network latency that allows a write to grow by one base size. At 80 ms, for example, a write may be four times that size.
     private static let latencyPerScaleIncrement: TimeSpan = .milliseconds(20)
     private static let scaleFactorMax: Int = 16
     /// How many recent round trips of writes are kept. If the fastest of them is close to the link's latency, the receiver applies elements

@@ -6,14 +6,12 @@ import DecreePaxos
 /// Beyond that, the leader delays their writes until the copy has caught up.
 struct WriteThrottle {
     private static let allowedWritesPerCopiedRow: Double = 0.75
-    /// Writes are delayed only once the copy has fallen behind the clients by more than this many batches. So a short burst is not
-    /// throttled.
+    /// Writes are delayed only once the copy lags behind the clients by more than this many batches. So a short burst is not throttled.
     private static let throttlingThresholdInSteps: Double = 16
     /// Caps `copyLagInSteps`. Otherwise one huge command could keep writes throttled for an unbounded time.
     private static let copyLagInStepsMax: Double = 96
     private static let ineffectiveDelaysMax: Int = 3
 
-    /// The longest time for which a client's write is delayed.
     private let writeDelayMax: TimeSpan
     /// How far the copy has fallen behind: the number of batches needed for the rows that clients have changed beyond their allowed rate.
     private var copyLagInSteps: Double = 0

@@ -75,8 +75,7 @@ final class ProposalWaitQueue {
         var blocksAllNewLocks: Bool = false
 
         mutating func add(_ waiter: Waiter) {
-            // Skip the running script, whose keys are checked separately. It can have so many that adding them here would block the event
-            // loop.
+            // Skip the running script, whose keys are checked separately. It can have so many that adding them would block the event loop.
             guard waiter.state != .scriptIsRunning else { return }
             if waiter.summary.readWriteSet.usesWholeDatabase {
                 blocksAllNewLocks = true
@@ -92,8 +91,8 @@ final class ProposalWaitQueue {
     private static let stillWaitingNoticeInterval: TimeSpan = .milliseconds(400)
 
     private let timing: any TimingPort
-    /// The longest that a write waits behind waiting scripts that use its keys. It is then proposed anyway, so that it is answered before the
-    /// request times out.
+    /// The longest that a write waits behind waiting scripts that use its keys. It is then proposed anyway, so that it is answered before
+    /// the request times out.
     private let waitBehindScriptsTimeout: TimeSpan
     /// The waiting commands, oldest first.
     private(set) var waiters: [Waiter] = []
@@ -129,7 +128,6 @@ final class ProposalWaitQueue {
 
     // MARK: Deciding which commands have to wait
 
-    /// Adds the proposal to this queue if it has to wait. Returns whether it does.
     func addIfMustWait(_ proposal: inout Proposal) -> Bool {
         guard !waiters.isEmpty || !scriptsDelayedByLocks.isEmpty || !rangesWithPausedWrites.isEmpty else { return false }
         let summary = proposal.summarize()
@@ -191,7 +189,6 @@ final class ProposalWaitQueue {
         summary.previousSequence != 0 && waitersByID[CommandID(session: proposal.session, sequence: summary.previousSequence)] != nil
     }
 
-    /// Returns why the proposal has to wait, or nil if it may be proposed.
     private func waitReason(of proposal: Proposal, _ summary: ProposalSummary) -> WaitingCommand.Reason? {
         if runningScript?.isExclusive == true, proposal.procedureToRun != nil || SessionCommand.needsTime(proposal.command) {
             return .scriptUsingSameKeys
@@ -254,7 +251,6 @@ final class ProposalWaitQueue {
         if state.claimsKeys { keysClaimedByScripts.add(waiter) }
     }
 
-    /// The script whose turn it is on the slow-script thread.
     var nextSlowScript: Waiter? {
         waiters.lazy.filter { $0.needsSlowScriptThread && ($0.state == .awaitsSlowScriptThread || $0.state == .retryingScript) }
             .min { $0.slowScriptQueueNumber < $1.slowScriptQueueNumber }

@@ -32,8 +32,7 @@ final class ClientProposals {
     // MARK: Receiving commands from the nodes
 
     /// Passes a client's command on to the replica, or refuses it. If `refusesScripts` is true, a script is refused for now, and its node
-    /// sends it again later. A transaction's new locks on `keysAboutToMove` are refused, since those keys are about to move to another
-    /// shard.
+    /// resends it later. A transaction's new locks on `keysAboutToMove` are refused, since those keys are about to move to another shard.
     func receiveProposal(
         from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8],
         refusesScripts holdsScripts: @autoclosure () -> Bool, keysAboutToMove barredKeys: @autoclosure () -> [KeyBounds]
@@ -60,8 +59,7 @@ final class ClientProposals {
         }
     }
 
-    /// Checks the commands in the leader's wait queue for timeouts, tells their nodes that they still wait, and releases those that are
-    /// ready.
+    /// Checks the leader's waiting commands for timeouts, tells their nodes that they still wait, and releases those that are ready.
     func advanceWaitingCommands() {
         if replica.proposals.waitQueue.beginTimeoutCheckIfDue() {
             procedureScheduler?.checkDeadlines()

@@ -2,7 +2,6 @@ package import DecreePaxos
 package import DecreeShardState
 
 extension FeatureLevel {
-    /// The lowest feature level at which a group takes the command.
     package init(neededFor command: Command) { self = max(.floor, FeatureLevel(rawValue: command.neededLevel)) }
 
     package func allows(_ command: Command) -> Bool { self >= .newest || self >= FeatureLevel(neededFor: command) }

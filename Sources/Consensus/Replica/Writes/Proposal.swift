@@ -44,8 +44,7 @@ final class ProposalSummary {
     /// The rows that a script from the slow-script thread has written, so that the next script can read them before the table has applied
     /// them. A nil row is a deleted key. Nil for other commands, and if the script has written anything but strings.
     var writtenRows: [Key: FoundRow?]?
-    /// When the command first entered the wait queue, which is ordered by this time. So a command that has to wait again keeps its
-    /// position.
+    /// When the command first entered the wait queue, which is ordered by this time. So a command that waits again keeps its position.
     var firstWaitBeganAt: Instant?
 
     init(writingAllKeysAfter previous: UInt64) {

@@ -6,7 +6,6 @@ package import DecreePaxos
 /// every replica an event loop iteration, a commit and a message. If the round trip is long, that rule would make a command wait for the
 /// previous batch's round trip. So batches then follow one another as fast as the leader's own ledger commits them.
 package struct ProposalPacing: Hashable {
-    /// A peer counts as nearby if its round trip is shorter than this.
     package static let nearbyPeerRoundTripMax = TimeSpan.milliseconds(3)
     /// The most commands in one batch while the round trip to the quorum is short. Larger batches would hardly raise throughput, and would
     /// delay the messages of other shards.

@@ -12,10 +12,8 @@ final class ProposalQueue {
     enum ProcedureRunResult {
         /// The procedure has run, and this entry with its effects replaces it.
         case producedLogEntry([UInt8])
-        /// The procedure moves to the wait queue, with the later commands of its session. `met` holds the keys that it used in this
-        /// attempt.
+        /// The procedure moves to the wait queue, with the later commands of its session. `met` holds the keys that this attempt used.
         case mustWait(ProposalWaitQueue.State, met: ReadWriteSet = ReadWriteSet())
-        /// The procedure has not run, and stays in the queue.
         case notRunYet
     }
 
@@ -71,7 +69,6 @@ final class ProposalQueue {
         if proposal.procedureToRun != nil { queuedProcedureCount += change }
     }
 
-    /// Queues the commands whose wait has ended.
     func enqueueReadyWaiters() {
         for var proposal in waitQueue.takeReadyProposals() {
             if proposal.procedureToRun == nil, proposal.session != .none { refreshTimeInCommand(&proposal.command) }
@@ -207,8 +204,7 @@ final class ProposalQueue {
         if !passing.isEmpty { queued.replaceSubrange(first..., with: passing + passed) }
     }
 
-    /// Retries the scripts that have found their keys locked. Until they have run, later writes and locks on those keys still wait for
-    /// them.
+    /// Retries the scripts that found their keys locked. Until they have run, later writes and locks on those keys still wait for them.
     func retryScriptsBlockedByLocks() {
         for waiter in waitQueue.waiters where waiter.state == .awaitsKeyUnlock {
             waitQueue.setState(.retryingScript, of: waiter)

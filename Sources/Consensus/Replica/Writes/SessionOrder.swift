@@ -3,8 +3,7 @@ import DecreeInvariants
 package import DecreePaxos
 package import DecreeShardState
 
-/// Tracks what a leader has proposed for each session under its ballot, so that it proposes a session's commands in order, and each only
-/// once.
+/// Tracks what a leader has proposed for each session under its ballot, to propose a session's commands in order, and each only once.
 package struct SessionOrder {
     private struct SessionProgress {
         var lastProposedSequence: UInt64 = 0

@@ -2,37 +2,37 @@ import DecreeInvariants
 
 /// What a new leader proposes first: the values that phase 1 reported (Paxos Made Simple, §3), no-operations in the gaps between them, and
 /// an entry of its own.
-struct Recovery {
+struct PhaseOneRecovery {
     /// The entries to propose, from the first unchosen slot on, without a gap. Never empty.
     private(set) var entries: [SlottedEntry] = []
     /// The slot of the new leader's own no-operation, which follows the recovered values. Nil if those already fill the α slots that one
     /// ballot may have in flight. A later ballot then recovers the rest.
     private(set) var ownEntrySlot: Slot?
     private(set) var stamp: Stamp
-    private var next: Slot
+    private var nextSlot: Slot
     private let ballot: Ballot
 
     init(ballot: Ballot, reported: [[SlottedEntry]], log: Log, chosen: ChosenPrefix) {
         self.ballot = ballot
         stamp = chosen.stamp
-        next = chosen.upTo.next
+        nextSlot = chosen.upTo.next
         // Recover at most α slots, since the configuration that governs later ones is not known yet.
         let window = chosen.upTo.advanced(by: chosen.alpha)
-        let recovered = Self.highestAccepted(in: reported.flatMap { $0 } + log.rows(from: next), above: chosen.upTo)
+        let recovered = Self.highestAccepted(in: reported.flatMap { $0 } + log.rows(from: nextSlot), above: chosen.upTo)
         for row in recovered where row.slot <= window {
-            while next < row.slot { append(.noOperation) }
+            while nextSlot < row.slot { append(.noOperation) }
             // Keep timestamps from decreasing along the log. That never changes a value that may have been chosen: its proposer had also
             // proposed or recovered all entries before it, so their timestamps are not later.
             stamp = max(stamp, row.entry.stamp)
             append(row.entry.content)
         }
-        if recovered.last.map({ $0.slot < window }) ?? true { ownEntrySlot = next }
-        while next <= ownEntrySlot ?? window { append(.noOperation) }
+        if recovered.last.map({ $0.slot < window }) ?? true { ownEntrySlot = nextSlot }
+        while nextSlot <= ownEntrySlot ?? window { append(.noOperation) }
     }
 
     private mutating func append(_ content: Entry.Content) {
-        entries.append(SlottedEntry(slot: next, entry: Entry(ballot: ballot, stamp: stamp, content: content)))
-        next = next.next
+        entries.append(SlottedEntry(slot: nextSlot, entry: Entry(ballot: ballot, stamp: stamp, content: content)))
+        nextSlot = nextSlot.next
     }
 
     /// For each open slot, the value of the highest ballot that any acceptor of the quorum reported. No other value can have been chosen
