@@ -23,9 +23,8 @@ package struct AbsentKeys: Hashable, Sendable {
     /// Returns the key's version, or 0 if it is not watched.
     func version(of key: [UInt8]) -> UInt64 { versions.isEmpty ? 0 : versions[Checksum.of(key)] ?? 0 }
 
-    /// Returns the version of each key. A key that exists by now was written after the client's `WATCH` found it absent. It gets
-    /// `Int64.max`, which matches no key's version. `slot` must exceed every earlier slot, including those of a shard that had the keys
-    /// before.
+    /// Assigns versions to keys that a client's `WATCH` found absent, and returns them. A key that has been created meanwhile gets
+    /// `Int64.max`, which matches no version. `slot` must exceed every earlier slot, also those of shards that had the keys before.
     mutating func watch(_ keys: [Key], slot: UInt64, in rows: some ReadableRows) throws -> Outcome {
         let areAbsent = try keys.map { try rows.state(of: $0) == nil }
         watch(zip(keys, areAbsent).filter(\.1).map(\.0), slot: slot)
@@ -37,7 +36,8 @@ package struct AbsentKeys: Hashable, Sendable {
     mutating func receive(_ command: TransferCommand, _ outcome: Outcome) {
         if case (.prepare, .integer(0)) = (command, outcome) { self = AbsentKeys() }
         if case (.absentKeys(_, let keys), .done) = (command, outcome) { self = keys }
-        // Drop all versions on a merge: an earlier split leaves a shard with versions of keys it does not serve, and checksums hide which.
+        // Drop all versions after a merge. An earlier split may have left stale versions of the merged keys here, and the checksums do not
+        // show which versions those are.
         if case (.merge(_, .open), .done) = (command, outcome) { self = AbsentKeys() }
     }
 
@@ -49,7 +49,7 @@ package struct AbsentKeys: Hashable, Sendable {
         for key in keys where version(of: key) == 0 { versions[Checksum.of(key)] = Self.absentKeyBit | slot }
     }
 
-    /// Drops the versions of the absent keys that `mutation` has just created. Their rows carry the versions from now on.
+    /// Drops the versions of the keys that `mutation` has just created. From now on, their rows hold their versions.
     mutating func dropVersionsOfWrittenKeys(by mutation: Mutation, in rows: some ReadableRows) throws {
         guard !versions.isEmpty else { return }
         for key in mutation.keys.all where try version(of: key) != 0 && rows.state(of: key) != nil {

@@ -28,11 +28,11 @@ extension ClockOffset: ByteForm {
 package enum ClockReset {
     /// A shard is reported if its time is ahead of the wall clocks by more than this.
     package static let toleratedLeadMilliseconds: Int64 = 5000
-    /// The smallest lead over the wall clock that is worth a pass over all keys. It is part of the log's format.
+    /// A reset does nothing unless the shard's time is this far ahead, since it must visit all keys. This is part of the log's format.
     private static let leadMillisecondsMin: UInt64 = 1000
 
     /// Returns how far the command sets the time back, or nil if it is not a clock reset.
-    static func milliseconds(of command: SessionCommand, after offset: ClockOffset) -> UInt64? {
+    static func setbackMilliseconds(of command: SessionCommand, after offset: ClockOffset) -> UInt64? {
         guard case .resetClock(let wallTime) = command.mutation else { return nil }
         let lead = max(offset.shardTime(of: command.time), wallTime) - wallTime
         return lead < leadMillisecondsMin ? 0 : lead

@@ -6,7 +6,7 @@ package enum Command: Hashable, Sendable {
     case query(Query)
     case mutation(Mutation)
 
-    /// The feature level that a group needs for this command. It may be 0 if the floor, which every group has, is enough.
+    /// The feature level that a group needs for this command. It may be 0 if the minimum level, which every group has, is enough.
     package var neededLevel: UInt16 {
         switch self {
         case .query(let query): query.neededLevel
@@ -36,7 +36,7 @@ package enum Command: Hashable, Sendable {
 
     package var write: AnyWrite? { if case .mutation(.write(let write)) = self { write } else { nil } }
 
-    /// The keys that the command names. `keys` additionally has shard bounds that stand in for key patterns.
+    /// The keys that the command actually names. Unlike `keys`, this leaves out the shard bounds that represent key patterns.
     package var usedKeys: [Key] {
         switch self {
         case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)):
@@ -45,7 +45,7 @@ package enum Command: Hashable, Sendable {
         }
     }
 
-    /// Returns the bounds of the shards that the command's key patterns may match, and that `keys` does not already cover.
+    /// Returns extra keys for routing: the shard `bounds` that the command's key patterns may match, beyond the range in `keys`.
     package func patternKeys(among bounds: @autoclosure () -> [Key]) -> [Key] {
         hasKeyPatterns ? KeyPattern.bounds(bounds(), beyond: keys.all) : []
     }
@@ -94,7 +94,7 @@ package enum Command: Hashable, Sendable {
 }
 
 extension ParsedCommand {
-    /// The command for the shard of its keys, without waiting. Nil for a request that no single shard answers.
+    /// The command to send to the shard that has its keys, in its non-blocking form. Nil for a request that no single shard answers.
     package var command: (command: Command, form: ReplyForm)? {
         switch self {
         case .get(let key): (.query(.get(key: key)), .value)

@@ -34,11 +34,11 @@ package enum LibraryChange: Hashable, Sendable {
 
     /// What happens to existing libraries.
     package enum Policy: UInt8, Hashable, Sendable {
-        /// They stay, and loading a library with an existing name is an error.
+        /// Existing libraries stay, and loading a library with an existing name is an error.
         case append
         /// A library with the same name is replaced.
         case replace
-        /// All are deleted.
+        /// All existing libraries are deleted.
         case flush
     }
 }

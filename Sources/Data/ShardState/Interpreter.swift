@@ -6,12 +6,12 @@ package struct Interpreter: Hashable, Sendable {
     private(set) var libraries: FunctionLibraries
     private(set) var transfers: KeyTransfers
     var absentKeys: AbsentKeys
-    /// Whether the clock was ever reset. If so, a script or a coordinator may still bring a time from before the reset.
+    /// Whether the shard's clock was ever reset. If so, a script's or coordinator's command may still carry a time from before the reset.
     var wasClockReset: Bool = false
     /// The maximum length of a value. It must be the same on every replica of a shard.
     private let valueBytesMax: Int
-    // Replicas of earlier releases must get the same result from any entry that they can read. So each entry says which rules apply to it
-    // (docs/internals/sizes.md). These three properties change only while an entry is applied.
+    // Each entry says which rules apply to it, so that replicas of earlier releases get the same result from any entry that they can read
+    // (docs/internals/sizes.md). The next three properties hold the rules and limits of the entry that is being applied.
     private var isBelowLevel3: Bool = false
     private var rules: EntryRules = .newest
     private var answerBytesMax: Int = .max
@@ -38,7 +38,7 @@ package struct Interpreter: Hashable, Sendable {
     }
 
     func serves(_ mutation: Mutation, rules: EntryRules) -> Bool {
-        // A leader of release 0.2.0 also removes expired keys that are still being transferred to this shard.
+        // Always allow expiry: a leader of release 0.2.0 also removes expired keys that are still being transferred to this shard.
         if case .removeExpired = mutation { return true }
         return transfers.servesAll || transfers.serves(.mutation(mutation), rules: rules)
     }
@@ -80,7 +80,7 @@ package struct Interpreter: Hashable, Sendable {
         case .removeExpired(let keys, _):
             return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
         case .watchAbsent(let keys): return try absentKeys.watch(keys, slot: slot &+ transfers.sourceSlotCount, in: rows)
-        // `StateMachine` handles the first six, and the table's owner compares the hashes.
+        // These are handled elsewhere: the two hash comparisons by the table's owner, and the others by `StateMachine`.
         case .openSession, .keepSession, .step, .resetClock, .cancel, .twoPhase, .compareTables, .compareRows: return .done
         }
     }
@@ -102,7 +102,7 @@ package struct Interpreter: Hashable, Sendable {
         let context = context(slot: slot, now: rows.time, budget: isStaged ? AnswerBudget(byteCount: answerBytesMax) : .unlimited)
         do {
             guard isStaged else { return try write.proceed(&progress, on: &rows, in: context) }
-            // A pop in several steps knows the size of its answer before it removes anything.
+            // This is safe even for a pop that takes several steps, since it knows the size of its answer before it removes anything.
             return try commitIfAnswerFits(to: &rows, slot: slot) { try write.proceed(&progress, on: &$0, in: context) }
         } catch is WrongKind {
             return .failed(.wrongKind)
@@ -112,7 +112,7 @@ package struct Interpreter: Hashable, Sendable {
     package func context(slot: UInt64 = 0, now: UInt64, budget: AnswerBudget = .unlimited) -> OperationContext {
         var context = OperationContext(
             slot: slot, now: now, valueBytesMax: valueBytesMax, isBelowLevel3: isBelowLevel3, rules: rules, answerBytesMax: answerBytesMax)
-        // Apply the budget only from level 5 on. Earlier releases build the whole answer, and that work decides the entry's outcome.
+        // Limit the answer only from feature level 5 on. Earlier releases build the whole answer, and that work affects the outcome.
         if rules >= .fifth { context.budget = budget }
         return context
     }
@@ -134,15 +134,15 @@ package struct Interpreter: Hashable, Sendable {
         return (try body(&staged), staged.changes)
     }
 
-    /// Removes those of the keys that are still expired, and returns their number. A key may have been rewritten since the leader found it
-    /// (docs/internals/expiry.md).
+    /// Removes those of the keys that are still expired, and returns how many it removed. A key may have been rewritten since the leader
+    /// saw it expire (docs/internals/expiry.md).
     private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows, limit: WorkLimit?) throws -> Int64 {
         var count = Int64(0)
         var progress = WriteProgress(workLeft: limit?.workLeft ?? .max)
         defer { limit?.workLeft = progress.workLeft }
         for key in keys {
             if let state = try rows.state(of: key) {
-                // In a hash, only some fields may have expired. If expired fields remain, the row stays due for removal.
+                // The key is still visible, so at most some hash fields have expired. If not all are removed now, the row stays due.
                 guard state.kind == .hash, try limit == nil || rows.drainExpiredFields(of: key, &progress, slot: slot) else { continue }
                 try rows.removeExpiredFields(of: key, slot: slot)
             } else {
@@ -189,7 +189,7 @@ package struct Interpreter: Hashable, Sendable {
         switch query {
         case .get, .read: return try answerIgnoringOwnership(query, from: rows, at: time, budget)
         case .scan(let after, let count, let pattern, let kind, let database):
-            return try keyspace(rows).page(after: after, count: count, pattern: pattern, kind, in: database)
+            return try keyspace(rows).scanPage(after: after, count: count, pattern: pattern, kind, in: database)
         case .count: return .integer(try keyspace(rows).size(of: .first))
         case .databaseSizes: return .integers(try (0..<Int64(Database.count)).compactMap { try Database($0).map(keyspace(rows).size) })
         case .keyCounts: return try KeyCounts(of: keyspace(rows), at: max(time, rows.time)).outcome
@@ -207,7 +207,7 @@ package struct Interpreter: Hashable, Sendable {
         case .preconditions: return .done
         case .keySet: return .integers([Int64(clamping: rows.largestID), Int64(clamping: rows.count)])
         case .absentKeys: return .value(absentKeys.bytes)
-        // `StateMachine` or the leader answers these, except within a transaction.
+        // `StateMachine` or the leader answers these queries. They get here only inside a transaction, where their answer is empty.
         case .deferredOutcomes, .part, .logEnd, .script: return .values([])
         }
     }
@@ -249,7 +249,7 @@ package struct Interpreter: Hashable, Sendable {
         return outcome
     }
 
-    /// Checks the conditions of this shard's part of a cross-shard transaction, and computes its results. Changes nothing.
+    /// Returns this shard's vote on its part of a cross-shard transaction. It checks the conditions, and dry-runs the commands.
     func vote(on part: Transaction, of command: SessionCommand, slot: UInt64, over rows: some Rows) throws -> Vote {
         guard try areSatisfied(part.conditions, in: rows) else { return .refused(.transaction(nil)) }
         guard try part.matchesExpectedRows(in: rows),
@@ -258,7 +258,7 @@ package struct Interpreter: Hashable, Sendable {
         if part.reply != nil { return .prepared(slot: slot, outcomes: []) }
         var copy = self
         copy.adoptRules(of: command)
-        // A part with short answers can't fail, so its commit may run in steps and deliver the results.
+        // With short answers the commands can't fail. So if they are too long to dry-run, the commit runs them and returns the results.
         let isShort = Self.hasShortAnswers(part, within: copy.answerBytesMax)
         do {
             let (outcome, _) = try copy.stage(
@@ -271,7 +271,7 @@ package struct Interpreter: Hashable, Sendable {
         }
     }
 
-    /// Whether the transaction's answers fit into `bytesMax` whatever the rows hold. Only then may it run in steps, which can't be undone.
+    /// Whether the transaction's answers surely fit into `bytesMax`. Only then may it run in steps, since a step can't be rolled back.
     static func hasShortAnswers(_ transaction: Transaction, within bytesMax: Int) -> Bool {
         transaction.reply != nil
             || 64 * transaction.commands.count <= min(Outcome.transactionBytesMax, bytesMax)
@@ -303,7 +303,7 @@ package struct Interpreter: Hashable, Sendable {
         Outcome, StagedChanges?
     ) {
         var staged = StagedRows(over: rows, at: transaction.preconditions?.time, limit: limit)
-        // Don't limit a script's answers: its reply is already computed, so its commands must do what they did when it ran.
+        // Don't limit the answers of a script's commands. The script's reply is already fixed, so none of its commands may fail now.
         let isAnswered = transaction.reply == nil
         var answers = TransactionAnswers(bytesMax: isAnswered ? min(Outcome.transactionBytesMax, answerBytesMax) : .max, rules: rules)
         do {
@@ -330,7 +330,7 @@ package struct Interpreter: Hashable, Sendable {
         }
         var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax, rules: rules)
         for case .query(let query) in transaction.commands {
-            // Only key transfers send `elements`, never clients, and a transfer must get them however large they are.
+            // Exempt `elements` from the size limit. Only key transfers send that query, and they need the elements however large they are.
             let isCounted: Bool = if case .elements = query { false } else { true }
             try answers.append(answer(query, from: rows, at: time, budget: answers.budget), isCounted: isCounted)
         }
@@ -346,7 +346,7 @@ package struct Interpreter: Hashable, Sendable {
         if wasClockReset, preconditions.time > rows.time { return false }
         if let digest = preconditions.keySet, try Preconditions.digest(of: answer(.keySet, from: rows)) != digest { return false }
         if let digest = preconditions.libraries, try Preconditions.digest(of: answer(.libraries, from: rows)) != digest { return false }
-        // The script may have seen a hash field that another client has since seen as expired. The hash's row does not show that.
+        // Fail if a hash field has expired since the script ran. Other clients may have seen it gone, yet the hash's row is unchanged.
         guard preconditions.time < rows.time else { return true }
         for row in expected where try row.content != nil && rows.state(of: row.key)?.kind == .hash {
             guard let hash = try rows.collection(of: row.key), !hash.details.isEmpty else { continue }

@@ -22,12 +22,12 @@ package struct KeyCounts: Hashable, Sendable {
     /// Indexed by database number.
     package private(set) var entries: [Entry] = Array(repeating: Entry(), count: Database.count)
 
-    /// The outcome lists the counts column by column, so it begins like the answer to `Query.databaseSizes`.
+    /// The order of the counts in the outcome. The key counts of all databases come first, as in the answer to `Query.databaseSizes`.
     private static var columns: [WritableKeyPath<Entry, Int64>] { [\.keys, \.expiringKeys, \.averageTTL, \.hashesWithExpiringFields] }
 
     package init() {}
 
-    /// Counts the keys that the shard serves. It has more rows than that while keys move, so each count is capped at the number of keys.
+    /// Counts the keys that the shard serves. While keys move, the table has extra rows, so the other counts are capped at the key count.
     init(of keyspace: Keyspace<some ReadableRows>, at time: UInt64) throws {
         let counts = keyspace.rows.ttlCounts
         entries = try (0..<Int64(Database.count)).compactMap { Database($0) }.map { database in

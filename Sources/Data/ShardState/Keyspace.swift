@@ -12,7 +12,7 @@ struct Keyspace<Base: ReadableRows> {
 
     /// Returns a random key of the database. Skips expired keys, and keys that another shard now serves.
     func randomKey(seed: UInt64, in database: Database) throws -> Bytes? {
-        try storedRandomKey(seed: seed, in: database).map { name(of: $0, in: database) }
+        try storedRandomKey(seed: seed, in: database).map { clientKey(of: $0, in: database) }
     }
 
     private func storedRandomKey(seed: UInt64, in database: Database) throws -> Key? {
@@ -37,18 +37,18 @@ struct Keyspace<Base: ReadableRows> {
 
     /// Returns one page of a scan. A row that exists throughout the scan is returned exactly once, because ids never change and are never
     /// reused.
-    func page(after: UInt64, count: Int, pattern: Bytes?, _ kind: KeyKind?, in database: Database?) throws -> Outcome {
+    func scanPage(after: UInt64, count: Int, pattern: Bytes?, _ kind: KeyKind?, in database: Database?) throws -> Outcome {
         let limit = min(max(count, 1), scanCountMax)
         let glob = pattern.map { Glob($0) }
         let candidates = after == 0 ? try visibleKeys(withPrefix: glob?.literalPrefix ?? [], count: count, in: database) : nil
         var (keys, next): ([Key], UInt64) = try candidates.map { ($0, 0) } ?? visibleKeys(after: after, limit: limit, in: database)
-        if let glob { keys = keys.filter { glob.matches(name(of: $0, in: database)) } }
+        if let glob { keys = keys.filter { glob.matches(clientKey(of: $0, in: database)) } }
         if let kind {
             keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false }
         } else if let database, needsExpiryCheck(in: database) {
             keys = try keys.filter { try rows.state(of: $0) != nil }
         }
-        return .page(next: next, keys: keys.map { name(of: $0, in: database) })
+        return .page(next: next, keys: keys.map { clientKey(of: $0, in: database) })
     }
 
     /// Whether each key has to be looked up before it is shown, since an expired key keeps its row until the leader deletes it.
@@ -59,8 +59,8 @@ struct Keyspace<Base: ReadableRows> {
         database.flatMap { rules.usesIndex(of: $0) && rows.size(of: $0) != rows.count ? $0 : nil }
     }
 
-    /// Returns all keys of the database that begin with `prefix`. Returns nil if the scan must go by row id instead: when more than `count`
-    /// rows have the prefix, or when one such page covers the whole database anyway.
+    /// Returns all keys of the database that begin with `prefix`. Returns nil if the caller should scan by row id instead: if more than
+    /// `count` rows have the prefix, or if the whole database fits into one page anyway.
     private func visibleKeys(withPrefix prefix: Bytes, count: Int, in database: Database?) throws -> [Key]? {
         guard rules >= .seventh, !prefix.isEmpty, let database else { return nil }
         let limit = min(max(count, 1), KeysWithPrefix.countMax)
@@ -70,8 +70,8 @@ struct Keyspace<Base: ReadableRows> {
         }
     }
 
-    /// Returns the keys after a row id, and the next cursor. From feature level 4 on, rows of other databases and other shards do not count
-    /// towards `limit`.
+    /// Returns the keys with row ids above `after`, and the next cursor. From feature level 4 on, rows of other databases, and rows of keys
+    /// that another shard serves, do not count towards `limit`.
     private func visibleKeys(after: UInt64, limit: Int, in database: Database?) throws -> ([Key], next: UInt64) {
         let size = database.map(rows.size) ?? rows.count
         let hasOthers = size != rows.count
@@ -91,16 +91,16 @@ struct Keyspace<Base: ReadableRows> {
                 }
             }
             if position >= rows.largestID || found.count < wanted && position >= found.last?.id ?? 0 { return (keys, 0) }
-            // End the scan early if the page has as many keys as the database, and the enclosing transaction deleted none of them.
+            // End the scan early if this page holds all of the database's keys. Recheck them, since a transaction may have deleted some.
             if fills, keys.count == size, try keys.allSatisfy({ try rows.state(of: $0) != nil }) { return (keys, 0) }
             readCount += wanted
         }
         return (keys, position)
     }
 
-    /// The key as the client sees it. Release 0.2.0 returns the keys of database 0 in their stored form, and its replicas keep those
-    /// outcomes. So its entries must still give the same result.
-    private func name(of key: [UInt8], in database: Database?) -> [UInt8] {
+    /// Returns a stored key as the client sees it. Entries below feature level 3 get the keys of database 0 in their stored form, since
+    /// replicas of release 0.2.0 compute that outcome, and all replicas must agree.
+    private func clientKey(of key: [UInt8], in database: Database?) -> [UInt8] {
         database == nil || database == .first && isBelowLevel3 ? key : Database.name(of: key)
     }
 }

@@ -1,10 +1,11 @@
 package import DecreeCommands
 import DecreeRows
 
-/// Fixes two writes whose logged form has to keep the behavior of release 0.2.0: reading a consumer's pending entries counts as a
-/// redelivery (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection (`SetString.keepingCollectionTTL`).
+/// Rewrites two commands whose original encodings must keep the behavior of release 0.2.0 in the log. With the rewrite, reading a
+/// consumer's pending entries counts as a redelivery (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection
+/// (`SetString.keepingCollectionTTL`).
 ///
-/// The leader rewrites the commands, since nodes of release 0.7.0 send them uncorrected.
+/// The leader does the rewriting, since nodes of release 0.7.0 still send the original encodings.
 package enum LegacyWriteFixes {
     package static func applied(to write: AnyWrite) -> AnyWrite { replacement(of: write)?.erased ?? write }
 

@@ -3,36 +3,35 @@ package import DecreeRows
 
 /// A command that goes through the log. `SessionCommand` describes the byte form. Large cases are boxed, so that copies are cheap.
 package enum Mutation: Sendable {
-    /// A client's write.
     case write(AnyWrite)
     case shared(SharedWrites)
     indirect case transaction(Transaction)
-    /// A script or transaction that the leader runs, in order to propose its effects instead. In the log it would have no effect.
+    /// A script or transaction for the leader to run. The leader proposes its effects in its place; in the log, this case does nothing.
     indirect case procedure(Procedure)
     indirect case changeLibraries(LibraryChange)
     indirect case transfer(TransferCommand)
     indirect case twoPhase(TwoPhaseCommand)
-    /// Removes those of the keys that have expired. The leader proposes it, without a session. With no keys it only advances the log's
-    /// time. With `skipsUsed` (feature level 4), it skips keys that a deferred command or a transaction uses. Otherwise it waits for them.
+    /// Removes those of `keys` that have expired. With no keys, it only advances the log's time. The leader proposes it, without a session.
+    /// Keys that a deferred command or a transaction is using are skipped with `skipsUsed` (feature level 4), and otherwise waited for.
     indirect case removeExpired(keys: [Key], skipsUsed: Bool = false)
-    /// Refuses the listed deferred commands if they have not started, and wait only for locks. Their node sends this when they are overdue.
+    /// Cancels those of the listed deferred commands that have not started and wait only for locks. A node sends this for overdue commands.
     case cancel([CommandID])
     /// Assigns versions to keys that `WATCH` found absent, and returns the versions. The leader proposes it.
     case watchAbsent(keys: [Key])
-    /// Runs about `workMax` units of `Work` of the deferred commands. The leader proposes it, without a session. With `unlocksFlushes`
-    /// (feature level 4), it first releases the locks of flushes, so that other commands need not wait until the flushed rows are deleted.
+    /// Advances the deferred commands by about `workMax` units of `Work`. The leader proposes it, without a session. With `unlocksFlushes`
+    /// (feature level 4), running flushes first release their locks, so that other commands need not wait until the rows are deleted.
     case step(workMax: UInt16, unlocksFlushes: Bool = false)
-    /// Sets the shard's time back to `wallTime`, and returns the difference in milliseconds. A client sends 0, and the leader fills in the
-    /// time on which a quorum's wall clocks agree, if they do.
+    /// Sets the shard's time back to `wallTime`, and returns the difference in milliseconds. A client sends 0. If the wall clocks of a
+    /// quorum agree, the leader fills in their time.
     case resetClock(wallTime: UInt64)
     /// Opens the session that the command itself names. `timeToLive` is in milliseconds of the log's stamps.
     case openSession(timeToLive: UInt64)
-    /// Renews the session. From feature level 7 on, it may list all earlier sequences that are still `unanswered`, in ascending order. The
-    /// session then drops the outcomes of the others, which a waiting command would otherwise keep alive.
+    /// Renews the session. From feature level 7 on, `unanswered` may list all earlier sequence numbers that still await an answer, in
+    /// ascending order. The session then drops the outcomes of all others, which it would otherwise keep behind a waiting command.
     case keepSession(unanswered: [UInt64] = [])
     /// A quorum's tables had this hash at this slot. A replica whose table had another hash has diverged, and rebuilds its table.
     indirect case compareTables(slot: UInt64, hash: UInt64)
-    /// Like `compareTables`, for the hash of the rows alone, at any recent slot.
+    /// Like `compareTables`, but `hash` covers only the table's rows, and `slot` may be any recent slot.
     indirect case compareRows(slot: UInt64, hash: UInt64)
 
     package static func write(_ operation: some WriteOperation) -> Mutation { .write(operation.erased) }
@@ -161,7 +160,7 @@ package enum Mutation: Sendable {
             let last = transaction.writes.last { $0.keyUses.contains { $0.key == key && $0.access.contains(.write) } }
             return last.map { $0.events(of: key, isRemoved: isRemoved, at: time) } ?? [isRemoved ? .del : .string("set")]
         case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
-        // For clients, a key that moves to another shard has not changed. Shared writes report their changes one by one.
+        // These cause no notification. A key that moves to another shard is unchanged for clients, and shared writes report individually.
         case .transfer, .shared, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .resetClock, .cancel, .openSession,
             .keepSession, .compareTables, .compareRows:
             return []

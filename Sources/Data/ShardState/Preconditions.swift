@@ -5,8 +5,8 @@ import DecreeRows
 /// What a script's effects depend on, besides the rows that it read. From feature level 3 on, this is the first command of the transaction
 /// that holds those effects.
 ///
-/// Such a transaction is applied at the script's time. If a condition fails, the session keeps no outcome. So the commands that were sent
-/// after it fail too, and all are resent in order.
+/// Such a transaction is applied at the time at which the script ran. If a condition fails, the session stores no outcome for it. That
+/// makes the commands that were sent after it fail too, and all are resent in order.
 package struct Preconditions: Hashable, Sendable {
     /// The shard's time when the script began, in milliseconds since 1970.
     package let time: UInt64

@@ -4,11 +4,11 @@ package import DecreeRows
 
 /// A script, or a transaction that contains scripts. The shard's leader runs it first, and then proposes a transaction with its effects.
 package struct Procedure: Hashable, Sendable {
-    /// What else the client's connection has in flight. This decides which session the procedure uses.
+    /// Which other requests the client's connection has in flight. This decides which session the procedure uses.
     package enum Position: UInt8, Sendable {
-        /// The connection's pipeline has only procedures.
+        /// The connection's pipeline holds only procedures: scripts, or transactions with scripts.
         case amongProcedures = 2
-        /// The pipeline has plain commands too, so the procedure shares their session.
+        /// The connection's pipeline also holds ordinary commands, so the procedure uses the same session as they do.
         case amongCommands = 3
     }
 
@@ -18,9 +18,9 @@ package struct Procedure: Hashable, Sendable {
 
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// Whether the procedure could have run as a read, and which request published each message.
+        /// Asks whether the procedure could have run as a read, and which of its requests published each Pub/Sub message.
         package static let run = Notes(rawValue: 4)
-        /// The commands of its scripts, for `MONITOR`.
+        /// Asks for the commands that the procedure's scripts called, for `MONITOR`.
         package static let calls = Notes(rawValue: 8)
     }
 
@@ -37,18 +37,18 @@ package struct Procedure: Hashable, Sendable {
         }
     }
 
-    /// A sentinel reply: the procedure's writes found the disk full. Any other reply has at least one byte.
+    /// A sentinel reply, which means that the procedure could not write because the disk is full. Any other reply has at least one byte.
     package static let diskFullReply: Bytes = []
-    /// The reply of a procedure that needed a key of another shard, and so did nothing. Its node then runs it across shards.
+    /// The reply of a procedure that did nothing, because it needed a key of another shard. The client's node then reruns it across shards.
     package static let needsOtherShardReply = Bytes(
         "-CROSSSHARD the script uses keys of several shards: nothing was written\r\n".utf8)
 
     package static let killedText: String = "ERR Error running script: Script killed by user with SCRIPT KILL: nothing was written"
 
-    /// A `ProcedureReply` without notes.
+    /// Encodes an error reply as a `ProcedureReply` that carries no `Notes`.
     package static func reply(error: String) -> Bytes { [0] + "-\(error)\r\n".utf8 }
 
-    /// The reply of a transaction that the leader ran: the encoded outcome, wrapped in a `ProcedureReply` without notes.
+    /// Encodes the outcome of a transaction that the leader ran, as a `ProcedureReply` that carries no `Notes`.
     package static func reply(outcome: Outcome) -> Bytes { [0] + outcome.bytes }
 
     package static func outcome(inReply reply: Bytes) -> Outcome? { try? Outcome(bytes: Bytes(reply.dropFirst())) }
@@ -69,10 +69,10 @@ package struct Procedure: Hashable, Sendable {
     package let keys: [[UInt8]]
     /// The user whose permissions apply to the scripts' commands. Nil means no restrictions.
     package let user: [UInt8]?
-    /// The procedure's pipeline context. Nil below feature level 3, where the byte form has neither `sources` nor `notes`.
+    /// Which other requests the connection has in flight. Nil below feature level 3, whose byte form also lacks `sources` and `notes`.
     package var position: Position?
     package var notes: Notes = []
-    /// Identifies a client that tracks keys. The reply then includes it, and the keys that were read. Nil below feature level 3.
+    /// A token for a client that uses `CLIENT TRACKING`. The reply then includes it, and the keys that were read. Nil below level 3.
     package var tracker: UInt64?
 
     package init(
@@ -91,7 +91,7 @@ package struct Procedure: Hashable, Sendable {
         self.position = position
     }
 
-    /// The hash of its script, or the name of its function or command. Nil for a transaction.
+    /// The script's hash, or else the name of the called function or command. Nil if the procedure is a transaction.
     package var name: Bytes? {
         guard !isTransaction else { return nil }
         return sources.first?.hash

@@ -8,7 +8,7 @@ package import DecreeRows
 /// bytes.
 package enum Query: ByteForm, Sendable {
     case get(key: Key)
-    /// Any other read of a client that names its keys.
+    /// A client's read of named keys, other than a `GET`.
     indirect case read(any ReadOperation)
     /// Returns keys with row ids above `after`, in order of row id. Examines at most `count` rows. `pattern` is a Redis glob, and `kind`
     /// filters by type. With a nil database, it returns the keys of all databases in their stored form.
@@ -27,7 +27,7 @@ package enum Query: ByteForm, Sendable {
     indirect case transaction(Transaction)
     /// The shard's function libraries, each in its byte form.
     case libraries
-    /// The rows of keys, for scripts: each one's value, kind of collection (0 for a string), and expiry time (0 for never).
+    /// Returns each key's row, for scripts: its value, its kind of collection (0 for a string), and its expiry time (0 for never).
     case rows(keys: [Key])
     /// The answers to `rows` and `modifiedSlots` for keys that are being transferred, even if this shard no longer serves them.
     case movingRows(keys: [Key])
@@ -35,23 +35,23 @@ package enum Query: ByteForm, Sendable {
     case transfers
     /// Reads a range of a collection's elements. The answer has each element's subkey and value.
     indirect case elements(of: UInt64, ElementRange, limit: Int)
-    /// Valid only as the first command of a script's effects. It returns nothing.
+    /// Carries a script's `Preconditions`, and returns nothing. Valid only as the first command of the script's transaction.
     indirect case preconditions(Preconditions)
     /// The largest row id, and the number of rows. Creating or deleting a key changes at least one of them.
     case keySet
     /// The shard's `AbsentKeys`, in their byte form.
     case absentKeys
-    /// A slot at or above all that were chosen before the request. The leader answers it, not the table.
+    /// Returns a slot at or above every slot that was chosen before the request. The leader answers this query, and not the table.
     case logEnd
 
-    /// Each command's encoded outcome: `deferred` if it has not finished, or nil if the shard does not know the command.
+    /// Returns each command's encoded outcome: `deferred` if it has not finished, or nil if the shard does not know the command.
     case deferredOutcomes([CommandID])
-    /// A read by a cross-shard transaction.
+    /// A cross-shard transaction's read of this shard.
     indirect case part(PartRead)
     /// Runs a read-only procedure. The answer is its reply, or `ScriptRead.needsLogEntry`.
     indirect case script(ScriptRead)
 
-    /// Whether the query's operands alone show that it is too much work for the table's thread.
+    /// Whether the query is too much work for the table's thread, judging by its operands alone.
     package var isLong: Bool { if case .read(let read) = self { read.isLong } else { false } }
 
     package static let version: UInt8 = 1
@@ -71,7 +71,7 @@ package enum Query: ByteForm, Sendable {
         /// A read of a collection. The next byte is the operation's number (`OperationCode.collection`).
         case collection = 18
         case rows = 19
-        /// The range is its lower and its upper subkey, and u8 for whether it is reversed.
+        /// The range is encoded as its lower subkey, its upper subkey, and a u8 that says whether it is reversed.
         case elements = 20
         /// A scan with a type filter. The encoding ends with the key type, u8.
         case scanKind = 21
@@ -119,8 +119,8 @@ package enum Query: ByteForm, Sendable {
         return kind.rawValue
     }
 
-    /// False for a node's internal reads: for a split, a script or its blocked clients. Those must be answered by the node's own table, in
-    /// order with the changes that the table reports.
+    /// Whether a client sent the query. False for a node's internal reads, which serve splits, scripts and blocked clients. The node's own
+    /// table must answer those, in order with the changes that it reports.
     package var isFromClient: Bool {
         switch self {
         case .get, .count, .randomKey, .scan(_, _, _, _, _?), .part: true
@@ -141,7 +141,7 @@ package enum Query: ByteForm, Sendable {
         }
     }
 
-    /// Asks the leader for the group's feature level. Release 0.7.0 knows the question only as a `WATCH` of no keys.
+    /// Asks the leader for the group's feature level. It is encoded as a `WATCH` of no keys, the only form that release 0.7.0 knows.
     package static let featureLevel: Query = .modifiedSlots(keys: [])
 
     /// The feature level from which every possible leader can answer the query.

@@ -6,8 +6,8 @@ import DecreeRows
 /// Row ids ascend, with gaps where keys were deleted. `draw` picks a random id, and returns its key if the id has a row. Otherwise it
 /// excludes the ids from there to the next row from further draws. That keeps the distribution uniform, and quickly gets past a large gap.
 struct RandomKey {
-    /// If this many draws miss, the ids are sparse everywhere. `draw` then picks one of `drawsMax` consecutive rows, which only slightly
-    /// favors rows after larger gaps.
+    /// The maximum number of random ids to try. If all miss, the ids are sparse everywhere. `draw` then picks one of this many consecutive
+    /// rows, which only slightly favors rows after larger gaps.
     private static let drawsMax = 64
 
     /// Ranges of ids without a row, sorted and disjoint.

@@ -3,13 +3,13 @@ package import DecreeCommands
 /// The commands of a log entry that had no effect: they failed, their condition did not hold, or the entry is a duplicate.
 package enum RefusedCommands: Hashable, Sendable {
     case all
-    /// Positions in a transaction, ascending.
+    /// Only the transaction's commands at these positions had no effect. The positions are in ascending order.
     case commands([Int])
 
     /// Limits how many positions a table records for one entry.
     private static let positionsMax = 100
 
-    /// Nil if nothing was refused, or if the command is deferred.
+    /// Finds the refused commands from a mutation's outcome. Returns nil if there are none, or if the mutation is deferred.
     init?(of mutation: Mutation, _ outcome: Outcome) {
         let outcomes: [Outcome]
         switch outcome {

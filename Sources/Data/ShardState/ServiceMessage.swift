@@ -3,8 +3,8 @@ package import DecreeRows
 
 /// A message about a shard between two nodes: between the shard's client and its leader, or between its replicas.
 package enum ServiceMessage: Hashable, Sendable {
-    /// Asks the leader to propose this `SessionCommand`, given in its byte form. `previous` is the sequence sent just before it, or 0 at
-    /// the start of a run. A leader that has not proposed `previous` refuses the command, so that one session's commands stay in order.
+    /// Asks the leader to propose this encoded `SessionCommand`. `previous` is the sequence number sent just before it, or 0 if it begins a
+    /// new series. A leader that has not proposed `previous` refuses the command, so that a session's commands stay in order.
     case propose(session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8])
     /// The outcome of a command, from the leader that applied it.
     case outcome(session: SessionID, sequence: UInt64, Outcome)
@@ -12,10 +12,10 @@ package enum ServiceMessage: Hashable, Sendable {
     case refused(session: SessionID, sequence: UInt64, Refusal)
     /// The command is waiting at the leader. Later commands of other connections overtake it.
     case waiting(session: SessionID, sequence: UInt64)
-    /// The group has reached this feature level. For nodes without a replica.
+    /// Tells a node without a replica which feature level the group has reached.
     case level(UInt16)
-    /// Queries with the same `connection` run in order, except that those of connection 0 run in any order. With nil, all of the sender's
-    /// queries run in order.
+    /// Asks the receiver to run a query. Queries with the same `connection` run in order, except that those of connection 0 run in any
+    /// order. If `connection` is nil, all of the sender's queries run in order.
     case query(token: UInt64, Query, connection: UInt64? = nil)
     case answer(token: UInt64, Outcome)
     case queryRefused(token: UInt64, Refusal)
@@ -35,12 +35,12 @@ package enum ServiceMessage: Hashable, Sendable {
     case rowsHash(slot: UInt64, hash: UInt64, isCopy: Bool)
     /// The sender has no replica of the shard. Sent in reply to a replica's introduction.
     case noReplica
-    /// The sender is now the shard's leader. For nodes without a replica, which do not learn that from heartbeats.
+    /// Tells a node without a replica that the sender now leads the shard. Replicas learn that from heartbeats.
     case leads
     /// Subscribes the sender, for a limited time, to the key changes of a member of the group.
     case changesWanted
-    /// What an applied command changed, or nil if any key may have changed. Messages are numbered consecutively, so that the receiver can
-    /// detect a gap. An answer without changes repeats the previous number.
+    /// Tells a subscriber which keys a command changed; nil means that any key may have changed. `number` counts up, so that the receiver
+    /// can detect a lost message. An answer without changes repeats the previous number.
     indirect case changes(number: UInt64, KeyChanges?)
 }
 
@@ -61,8 +61,8 @@ extension ServiceMessage {
         }
     }
 
-    /// Whether the message has a field that its receiver needs, and that the first wire version lacks. Without its connection, a query
-    /// would be ordered with those of all other clients. Without its sender's level, a snapshot request might be refused.
+    /// Whether the message needs a field that the first wire version lacks. A query needs its `connection`, or it would be ordered with all
+    /// other clients' queries. A snapshot request needs its sender's feature level, or it might be refused.
     package var needsNegotiatedVersion: Bool {
         switch self {
         case .query, .snapshotWanted: true

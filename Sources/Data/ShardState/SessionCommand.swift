@@ -8,24 +8,24 @@ package struct SessionCommand: Hashable, Sendable {
     package let sequence: UInt64
     /// The client has its answers to all sequences below this one, so their outcomes may be forgotten.
     package let answeredBelow: UInt64
-    /// The sequence of the command that must be applied before this one, or 0. From feature level 4 on it is the last unanswered command of
-    /// the same connection, and below that of the whole session. If a new leader finds this command in an earlier leader's log without its
-    /// predecessor, this command is not applied.
+    /// The sequence number of the command that must be applied before this one, or 0. It is the last unanswered command of the same
+    /// connection, or below feature level 4, of the same session. So if a new leader recovers this command without its predecessor, the
+    /// command is not applied.
     package let previous: UInt64
-    /// Whether this command also waits while `previous` waits for a cross-shard transaction. From feature level 7 on, a node sets it on its
-    /// clients' commands.
+    /// Whether this command must wait whenever its predecessor, `previous`, waits for a cross-shard transaction. From feature level 7 on,
+    /// nodes set this on their clients' commands.
     package let isOrdered: Bool
     package let mutation: Mutation
     /// The group's time, which the leader adds to a command whose effect depends on it. In milliseconds since 1970; 0 for other commands.
     package let time: UInt64
-    /// The largest answer that can reach the client. From feature level 3 on, the leader adds it to transactions and to commands on
-    /// collections. A command with a larger answer changes nothing.
+    /// The size of the largest answer that can reach the client. A command with a larger answer changes nothing. From feature level 3 on,
+    /// the leader sets this on transactions, and on commands on collections.
     package let answerBytesMax: UInt32?
-    /// The `Work` that the entry itself may do; further steps do the rest. From feature level 3 on, the leader adds it to all commands that
-    /// can be long.
+    /// How much `Work` may be done when the entry is applied; later `step` entries do the rest. From feature level 3 on, the leader sets
+    /// this on all commands that can be long.
     package let workMax: UInt16?
-    /// The feature level whose rules apply. From level 4 on, the leader sets it on commands that have both limits, and from level 7 on also
-    /// on `FLUSHDB`.
+    /// The feature level whose rules apply to the command. From level 4 on, the leader sets it on commands that have both `answerBytesMax`
+    /// and `workMax`, and from level 7 on also on `FLUSHDB`.
     package let rules: EntryRules
     /// Whether opening a session may close another one when the shard is at its session limit. From feature level 7 on, the leader sets
     /// it on each `openSession`.
@@ -56,7 +56,7 @@ package struct SessionCommand: Hashable, Sendable {
         rules >= .seventh ? workMax.map { WorkLimit(64 * Int($0), chargesWholeStrings: false, chargesLoadedBytes: true) } : nil
     }
 
-    /// Whether the command holds a pipeline's reads. Always false below feature level 3, where such a transaction is like any other.
+    /// Whether the command is a read-only transaction that carries a pipeline's reads. Always false below feature level 3.
     var isPipelinedRead: Bool {
         if answerBytesMax != nil, case .transaction(let transaction) = mutation { transaction.isPipelinedRead } else { false }
     }
@@ -174,7 +174,7 @@ extension SessionCommand: ByteForm {
         if bytes.count > 1, bytes[1] == Mutation.Kind.openSession.rawValue { bytes.append(mayCloseSessionByte) }
     }
 
-    /// Whether the command has the form of version 2.
+    /// Whether the encoded command uses version 2 of the byte form, which is for a first key of more than 65,535 bytes.
     package static func hasLongKey(_ bytes: [UInt8]) -> Bool { bytes.first == longKeyVersion }
 
     /// Calls `body` with the first key of each command in an entry, and decodes nothing else.
@@ -218,23 +218,23 @@ extension SessionCommand: ByteForm {
     /// Whether the leader must run the command itself, instead of proposing it as it is.
     package static func isProcedure(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.procedure.rawValue }
 
-    /// Whether it is a transaction that only reads.
+    /// Whether the encoded command is a read-only transaction.
     package static func isReadOnly(_ bytes: [UInt8]) -> Bool {
         bytes.count > 1 && bytes[1] == Mutation.Kind.transaction.rawValue && firstKey(in: bytes) == nil && !needsDiskSpace(bytes)
     }
 
-    /// Whether it is the lock or the prepare of a transaction across shards.
+    /// Whether the encoded command is the `lock` or the `prepare` of a cross-shard transaction.
     package static func takesLocks(_ bytes: [UInt8]) -> Bool {
         bytes.count > 1 && (bytes[1] == TwoPhaseCommand.Kind.lock.rawValue || bytes[1] == TwoPhaseCommand.Kind.prepare.rawValue)
     }
 
-    /// Whether it is the commit of a transaction across shards.
+    /// Whether the encoded command is the `commit` of a cross-shard transaction.
     package static func isCommit(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == TwoPhaseCommand.Kind.commit.rawValue }
 
-    /// Whether it is a step of a split or a merge.
+    /// Whether the encoded command is a step of a split or a merge.
     package static func isTransfer(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.transfer.rawValue }
 
-    /// Whether the leader has to write the time of the wall clocks into the command.
+    /// Whether the encoded command is a clock reset, into which the leader has to write the wall-clock time.
     package static func isClockReset(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.resetClock.rawValue }
 
     /// Overwrites the wall time of an encoded clock reset. Requires that `isClockReset`, and that the command has no limits yet.
@@ -261,7 +261,7 @@ extension SessionCommand: ByteForm {
     /// would stop the other replicas.
     package static func isReadable(_ bytes: [UInt8], atLevel level: UInt16) -> Bool {
         guard let command = try? SessionCommand(bytes: bytes) else { return false }
-        // The leader adds the limits and marks. If the command already had them, the duplicates would make the entry unreadable.
+        // Refuse fields that only the leader may add. It would add them a second time, which would make the entry unreadable.
         return command.answerBytesMax == nil && command.workMax == nil && !command.mayCloseAnotherSession
             && command.mutation.neededLevel <= level
     }
@@ -270,8 +270,7 @@ extension SessionCommand: ByteForm {
     /// full.
     package static func needsDiskSpace(_ bytes: [UInt8]) -> Bool { (try? SessionCommand(bytes: bytes))?.mutation.needsDiskSpace ?? true }
 
-    /// Whether the command is a `FLUSHDB` that carries a feature level, although it has no answer limit. Release 0.6.0 can't read that
-    /// form.
+    /// Whether the command is a `FLUSHDB` whose byte form has a feature level but no answer limit. Release 0.6.0 can't read that form.
     private static func isFlushWithFeatureLevel(kind: UInt8, rules: EntryRules) -> Bool {
         kind == Flush.oneDatabaseKind && rules >= .seventh
     }
@@ -289,12 +288,12 @@ extension SessionCommand: ByteForm {
         hasTimeAndSteps(ownKind: kind) ?? Catalog.write(kind, isCollection: false)?.code.takesSteps ?? false
     }
 
-    /// Nil for an unknown kind.
+    /// For each kind byte, whether commands of that kind carry a time. Nil for an unknown kind.
     private static let hasTimeByKind: [Bool?] = (0...UInt8.max).map { kind in
         hasTimeAndSteps(ownKind: kind) ?? Catalog.write(kind, isCollection: false)?.code.hasTime
     }
 
-    /// Whether a kind that the shard itself defines has a time and takes steps. Nil for the kinds that `Catalog` defines.
+    /// Whether commands of this kind carry a time and can run in steps. Nil for the kinds of clients' writes, which `Catalog` defines.
     private static func hasTimeAndSteps(ownKind kind: UInt8) -> Bool? {
         hasAnswerLimit(kind: kind)
             ? true : Mutation.Kind(rawValue: kind).map { $0 == .removeExpired || $0 == .removeExpiredSkippingUsed || $0 == .resetClock }

@@ -8,8 +8,8 @@ package import DecreeRows
 package struct StateMachine: Hashable, Sendable {
     /// The maximum length of a value that a command creates: Redis's 512 MiB. A cluster's own limit is lower, and comes with the command.
     package static let valueBytesMax: Int = 512 << 20
-    /// A step may spend this multiple of its `workMax` on waiting commands, since they would have shared a batch had they not been
-    /// deferred.
+    /// A step may spend this multiple of its `workMax` on starting waiting commands. Had they not been deferred, they would have been
+    /// applied in one batch too.
     private static let waitingWorkFactor: Int = 4
     private static let prepareBytesPerWorkUnit: Int = 4
 
@@ -102,7 +102,8 @@ package struct StateMachine: Hashable, Sendable {
         guard followsWaiter || deferred.overlaps(readWriteSet) && interpreter.serves(command.mutation, rules: command.rules) else {
             return nil
         }
-        // A script can't be deferred: if its conditions fail, the commands behind it must fail too, and that can't be decided later.
+        // Refuse a script's effects instead of deferring them. If their conditions fail, the later commands must fail too, so the
+        // conditions must be checked before those commands are applied.
         if case .transaction(let transaction) = command.mutation, transaction.preconditions != nil { return .failed(.outOfOrder) }
         guard followsWaiter || !deferred.parts.hasStalledLock(readWriteSet) else { return .failed(.undecided) }
         guard !deferred.isFull else { return .failed(.outOfOrder) }
@@ -112,19 +113,19 @@ package struct StateMachine: Hashable, Sendable {
 
     private mutating func deferClockReset(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome {
         guard command.mutation != .resetClock(wallTime: 0) else { return .failed(.clocksDisagree) }
-        guard ClockReset.milliseconds(of: command, after: clockOffset) != 0 else { return .integer(0) }
+        guard ClockReset.setbackMilliseconds(of: command, after: clockOffset) != 0 else { return .integer(0) }
         guard !transfers.isMovingKeys, !deferred.hasClockReset else { return .failed(.resetBlocked) }
         deferred.add(ready: DeferredCommand(command, slot: slot, CommandProgress(time: time)))
         return .failed(.deferred)
     }
 
-    /// On a handover of keys, refuses the transactions that are only queued for those keys, instead of waiting for them. They have promised
-    /// nothing in this shard, and will retry.
+    /// When keys are handed over to another shard, refuses the lock and prepare requests that are queued for those keys. This shard has
+    /// promised their transactions nothing, and they will retry.
     private mutating func refuseLockRequests<Base: Rows>(
         for transfer: TransferCommand, stamp: UInt64, _ rows: inout Base, _ report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         guard case .handOver = transfer.step, let keys = transfers[transfer.link]?.keys else { return }
-        // Vote `outdated` and not `conflict`, after which a coordinator would retry immediately, and lock more keys.
+        // Vote `outdated`. After a `conflict`, the coordinator would retry immediately, and lock even more keys.
         let outcome = Vote.outdated(floor: deferred.parts.floor).outcome
         try refuse(deferred.takeLockRequests(in: keys), with: outcome, stamp: stamp, &rows, report)
     }
@@ -151,9 +152,9 @@ package struct StateMachine: Hashable, Sendable {
         case .handOver, .merge(_, .handOver):
             guard let keys = transfers[command.link]?.keys, deferred.use(keys) else { return nil }
             return deferred.parts.hasStalledLock(keys) ? .undecided : .locked
-        // A running flush would delete the copied rows, and a command that lists keys must not see their count change.
+        // Wait for whole-database commands: a flush would delete the copied rows, and a listing of keys must not see the row count change.
         case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): return deferred.isWholeDatabaseInUse ? .locked : nil
-        // A copy would mix expiry times from before and after the reset.
+        // Wait for a clock reset. Otherwise the copied rows would mix expiry times from before and after the reset.
         case .begin, .merge(_, .begin), .prepare: return deferred.hasClockReset ? .locked : nil
         default: return nil
         }
@@ -197,8 +198,8 @@ package struct StateMachine: Hashable, Sendable {
         return .failed(.deferred)
     }
 
-    /// Removes expired keys that are not in use. Below feature level 4, those in use are deferred together, so one that stays locked delays
-    /// the others.
+    /// Removes the expired keys that no command or lock is using. With `skipsUsed` (feature level 4), the used keys are skipped. Without it
+    /// they are deferred as one command, so a key that stays locked delays all of them.
     private mutating func removeExpired(_ keys: [Key], skipsUsed: Bool, _ command: SessionCommand, slot: UInt64, on rows: inout some Rows)
         throws -> Outcome
     {
@@ -211,7 +212,7 @@ package struct StateMachine: Hashable, Sendable {
         let limit = command.workMax.map { WorkLimit(Int($0)) }
         guard !used.isEmpty else { return try interpreter.perform(command, slot: slot, on: &rows, limit: limit) }
         let outcome = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
-        // Return 0 instead of `done`, since the leader counts only removal entries whose outcome is not `done`.
+        // Return 0 instead of `done`, since the leader counts a removal as finished only if its outcome is not `done`.
         if skipsUsed { return outcome == .done ? .integer(0) : outcome }
         deferred.add(DeferredCommand(removal(used), slot: slot, CommandProgress(time: rows.time)))
         return .failed(.deferred)
@@ -221,7 +222,7 @@ package struct StateMachine: Hashable, Sendable {
         _ participant: Participant, stamp: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         let command = participant.command
-        // The decisions that finish a backup have no session.
+        // A command without a session is a commit or abort from a backup, which decides a transaction that was still open.
         let admission = command.session == .none ? nil : sessions.admit(command, stamp: stamp)
         if case .knownOutcome(let outcome)? = admission {
             try report(.refused(.all, slot: participant.slot), &rows)
@@ -263,7 +264,7 @@ package struct StateMachine: Hashable, Sendable {
         let offset = clockOffset
         var finishedReset: UInt64?
         func reset(_ next: inout DeferredCommand, by milliseconds: UInt64) throws -> Bool {
-            // The first step only takes the lock, so a reset never finishes in `startWaitingCommands`, among commands that use the old time.
+            // The first step only takes the lock, so that no reset ends in `startWaitingCommands`, where commands still use the old time.
             guard exchange(&next.progress.lastStepSlot, with: slot) != 0 else { return false }
             next.progress.write.workLeft = workMax
             let isDone = try TimeShift(milliseconds: milliseconds).proceed(&next.progress.write, on: &rows)
@@ -272,11 +273,13 @@ package struct StateMachine: Hashable, Sendable {
             return try isDone && finish(next, with: .integer(Int64(clamping: milliseconds)))
         }
         func runStep(_ next: inout DeferredCommand) throws -> Bool {
-            if let milliseconds = ClockReset.milliseconds(of: next.command, after: offset) { return try reset(&next, by: milliseconds) }
+            if let milliseconds = ClockReset.setbackMilliseconds(of: next.command, after: offset) {
+                return try reset(&next, by: milliseconds)
+            }
             var run = CommandStepper(
                 next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), workLeft: workMax)
             let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
-            // An unfinished command uses up the step's budget: one long command per step is enough.
+            // If the command is unfinished, end this step: a step advances at most one long command.
             next.progress = run.progress
             workLeft = outcome == nil ? 0 : workLeft - max(workMax - run.workLeft, 1)
             guard let outcome else { return false }
@@ -312,12 +315,12 @@ package struct StateMachine: Hashable, Sendable {
 
     // MARK: Outside of the log's order
 
-    /// Runs a whole command without checking its session. A leader uses this to predict the effects of the end of its log.
+    /// Runs a whole command without checking its session. A leader uses this to predict the effects of entries that are not applied yet.
     package mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
         try interpreter.perform(command, slot: slot, on: &rows)
     }
 
-    /// Returns what a transaction whose conditions hold would answer, under the rules and limits of `command`. It changes nothing.
+    /// Dry-runs a transaction under the rules and limits of `command`, and returns its outcome. Its conditions are assumed to hold.
     package func outcome(of transaction: Transaction, under command: SessionCommand, over rows: any ReadableRows, limit: WorkLimit?) throws
         -> Outcome
     {
@@ -327,8 +330,8 @@ package struct StateMachine: Hashable, Sendable {
         return try interpreter.stage(transaction, slot: 0, over: StagedRows(over: rows), limit: limit).0
     }
 
-    /// Dry-runs the first part of a write, so that `rows` learn which elements it needs. Skips a write whose keys are locked or served
-    /// elsewhere, since their rows may be half changed.
+    /// Dry-runs up to `workMax` of a write, so that `rows` can record which elements the write reads. Does nothing if the write's keys are
+    /// locked or belong to another shard, since their rows may be half changed.
     package func dryRun(_ write: AnyWrite, over rows: any ReadableRows, workMax: Int) {
         guard
             areAllKeysFree
@@ -338,8 +341,8 @@ package struct StateMachine: Hashable, Sendable {
         _ = try? interpreter.perform(write, slot: 0, on: &staged)
     }
 
-    /// Returns the shard's time at `groupTime` if a `GET` of the key may read the rows directly, and otherwise nil. It is `mutating` only
-    /// so that the caller does not copy the state machine.
+    /// Returns the shard's time at `groupTime`, for a `GET` that reads the key's row directly. Returns nil if the key is locked, or is not
+    /// served here. It is `mutating` only so that the caller does not copy the state machine.
     package mutating func time(ofReading key: Key, at groupTime: UInt64) -> UInt64? {
         guard deferred.isIdle || !deferred.lock(.get(key: key)), interpreter.transfers.serves(key) else { return nil }
         return clockOffset.shardTime(of: groupTime)

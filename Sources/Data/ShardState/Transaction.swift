@@ -4,15 +4,15 @@ package import DecreeRows
 
 /// Commands for keys of one shard that take effect together, at one slot, or not at all.
 package struct Transaction: Hashable, Sendable {
-    /// What must still hold when the transaction is applied. Otherwise nothing happens.
+    /// The watched keys. If any of them has changed when the transaction is applied, the transaction has no effect.
     package let conditions: [WatchedKey]
     /// The rows that a script read, which must still be unchanged. Empty without a script.
     package let expected: [ExpectedRow]
     package let commands: [Command]
     /// The script's reply. If set, it is the outcome, instead of the outcomes of the commands.
     package let reply: [UInt8]?
-    /// Empty unless this is a *batch*: independent client commands that a coordinator combined. It then has, for each of `commands`, the
-    /// position of the client's command in the batch, which is the same in all shards. Needs feature level 7.
+    /// Empty unless this is a *batch*: independent client commands that a coordinator combined. In a batch, `positions[i]` is the index of
+    /// the client command that `commands[i]` belongs to. That index is the same in all shards. Needs feature level 7.
     package let positions: [UInt32]
 
     package init(
@@ -82,7 +82,7 @@ package struct Transaction: Hashable, Sendable {
         commands.allSatisfy { if case .query = $0 { true } else { false } }
     }
 
-    /// Whether the transaction only holds a pipeline's reads, which go through the log to stay in order with its writes.
+    /// Whether the transaction holds only a pipeline's reads. They go through the log to stay in order with the pipeline's writes.
     var isPipelinedRead: Bool { reply == nil && isReadOnly }
 }
 
@@ -96,7 +96,7 @@ package struct WatchedKey: Hashable, Sendable {
         self.modifiedSlot = modifiedSlot
     }
 
-    /// Whether `current`, the key's version from `Query.modifiedSlots`, shows no write. A key watched at version 0 need only be absent.
+    /// Whether the key is unchanged, given its `current` version. A key that was watched at version 0 need only be absent.
     package func isUnchanged(_ current: UInt64) -> Bool { current == modifiedSlot || modifiedSlot == 0 && AbsentKeys.isVersion(current) }
 }
 
@@ -104,16 +104,16 @@ package struct WatchedKey: Hashable, Sendable {
 /// no slot yet.
 package struct ExpectedRow: Hashable, Sendable {
     package let key: [UInt8]
-    /// Nil if the key does not exist. A long value is represented by its hash.
+    /// The row's encoded content, or nil if the key does not exist. A long value is represented by its hash.
     package let content: [UInt8]?
     package let expiresAt: UInt64?
 
-    /// The lowest provisional id, which a collection has until the command that creates it is applied. Its expected row has the id 0, which
-    /// matches any id.
+    /// The lowest provisional collection id. A collection has such an id until the command that creates it is applied. An `ExpectedRow`
+    /// stores a provisional id as 0, which matches any id.
     package static let firstProvisionalID: UInt64 = 1 << 61
 
-    /// From feature level 4 on, a value of at least this length is represented by `StringValue.digest`. SHA-1 would reread all of it after
-    /// each change.
+    /// From feature level 4 on, a value of at least this length is represented by `StringValue.digest`. A SHA-1 hash would have to reread
+    /// the whole value after each change.
     private static let digestThresholdBytes: Int = 4096
     private static let digestTag: UInt8 = 255
 

@@ -2,7 +2,7 @@ package import DecreeCommands
 
 /// Collects the outcomes of a transaction's commands, and throws once they are too large to deliver.
 package struct TransactionAnswers {
-    /// How many commands may fail with `answersTooLarge`. Each of them first reads as much as an answer may hold.
+    /// How many of a transaction's commands may fail with `answersTooLarge`. Each failure is costly, since it first reads a full answer.
     private static let oversizedAnswersMax: Int = 4
 
     package private(set) var outcomes: [Outcome] = []

@@ -1,7 +1,6 @@
 import DecreeSharding
 import Yams
 
-/// The fields for TLS and ACL users.
 extension ClusterFile {
     private enum PlaintextPolicy: String, CaseIterable { case accept, refuse }
     private enum ClientCertificatePolicy: String, CaseIterable { case anybody, certified }

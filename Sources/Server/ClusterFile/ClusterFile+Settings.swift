@@ -6,7 +6,8 @@ extension ClusterFile {
     /// The allowed ranges of `key-bytes` and `value-bytes`. A key and its value must fit into one message between nodes.
     private static let keyBytesLimit = 1...SessionCommand.keyBytesMax
     private static let valueBytesLimit = 1...(64 << 20)
-    /// The allowed log sizes. A log must hold several messages, and spare a follower that misses a handover or two a snapshot.
+    /// The allowed log lengths, in slots. A log must hold several messages' worth of entries, and enough that a follower that misses a
+    /// leadership handover or two can catch up without a snapshot.
     private static let logSlotsLimit = 1_000...100_000_000
     private static let logBytesLimit = (16 << 20)...(1 << 40)
     private static let snapshotsLimit = 1...100

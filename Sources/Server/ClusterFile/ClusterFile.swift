@@ -34,7 +34,6 @@ package enum ClusterFile {
         let isAdded: Bool
     }
 
-    /// Reads and checks the file at `path`.
     package static func load(path: String) throws(ConfigurationProblem) -> ClusterDescription {
         try parse(try FileText.read(path), file: path)
     }

@@ -33,7 +33,6 @@ package enum ClusterFindings {
         )
     }
 
-    /// The warnings of `decree apply`.
     package static func risks(of cluster: ClusterDescription) -> [String] {
         let nodes = underReplicationWarnings(of: cluster)
         return (nodes + datacenterLossWarnings(of: cluster, replicasMin: 3)).map(\.text)
@@ -45,7 +44,7 @@ package enum ClusterFindings {
         return [.note("with fewer than 3 replicas, \(NameList.text(names)) \(names.count == 1 ? "survives" : "survive") no loss of a node")]
     }
 
-    /// Datacenters whose loss leaves some shards without a majority, in a cluster that has several.
+    /// Returns a warning for each datacenter whose loss would leave a shard without a majority. Empty if there is only one datacenter.
     private static func datacenterLossWarnings(of cluster: ClusterDescription, replicasMin: Int = 1) -> [CheckFinding] {
         guard Set(cluster.nodes.map(\.datacenter)).count > 1 else { return [] }
         var lost: [String: [String]] = [:]

@@ -15,7 +15,7 @@ package struct ClusterRows: Hashable, Sendable {
 
     /// The rows that list the names of the other rows. The order in these lists decides node numbers and replica placement.
     package static let lists = ["settings", "nodes", "shards"]
-    /// The rows that `decree apply` adds to an operator's file: where it placed replicas, and which shards it added for unowned keys.
+    /// The rows that `decree apply` adds to an operator's file: where it placed replicas, and which shards it added to cover all keys.
     package static let rowsAddedByApply: [String] = ["settings/placed", "settings/added"]
     private static let localFields = ["tls", "users", "users-file"]
 
@@ -31,7 +31,6 @@ package struct ClusterRows: Hashable, Sendable {
         set("settings", settings.sorted { $0.name < $1.name }.map { ($0.name, Self.backwardCompatibleForm($0.value, of: $0.name)) })
     }
 
-    /// The rows as the text of a cluster file.
     package var text: String {
         func lines(_ list: String, indent: String) -> String {
             names(list).map { "\(indent)\($0): \(values["\(list)/\($0)"] ?? "")\n" }.joined()
@@ -39,7 +38,7 @@ package struct ClusterRows: Hashable, Sendable {
         return lines("settings", indent: "") + "nodes:\n" + lines("nodes", indent: "  ") + "shards:\n" + lines("shards", indent: "  ")
     }
 
-    /// The cluster file with the `tls` and the users of another file. `users` replaces the lines of that file's field `users`.
+    /// Returns these rows as a cluster file, with the `tls` and user fields copied from `file`. If given, `users` replaces the user lines.
     package func text(withAccessOf file: String, users: [String]? = nil) -> String {
         let local = Self.fields(try? Yams.compose(yaml: file)).filter { Self.localFields.contains($0.name) }
         let lines: [String] = local.map { name, value in
@@ -84,10 +83,10 @@ package struct ClusterRows: Hashable, Sendable {
         return Dictionary(uniqueKeysWithValues: all.map { (NodeID(rawValue: UInt16(clamping: $0.offset + 1)), $0.element) })
     }
 
-    /// The rows that the lists name.
+    /// The keys of all rows of settings, nodes and shards, such as `nodes/dc1`.
     package var listedKeys: [String] { Self.lists.flatMap { list in names(list).map { "\(list)/\($0)" } } }
 
-    /// The keys of the listed rows that were added, changed or removed.
+    /// The keys of the rows of settings, nodes and shards that were added, changed or removed since `former`.
     package func keys(changedSince former: ClusterRows) -> [String] {
         listedKeys.filter { values[$0] != former.values[$0] } + former.listedKeys.filter { values[$0] == nil }
     }
@@ -109,7 +108,7 @@ package struct ClusterRows: Hashable, Sendable {
         return result
     }
 
-    /// Returns these rows, updated with every row on which `one` and `other` agree.
+    /// Returns a copy of these rows in which every row that is equal in `one` and `other` has that common value.
     package func adoptingRows(commonOf one: ClusterRows, _ other: ClusterRows) -> ClusterRows {
         var common = one
         for key in one.keys(changedSince: other) { common.values[key] = values[key] }
@@ -135,7 +134,7 @@ package struct ClusterRows: Hashable, Sendable {
 
     private static func fields(_ node: Yams.Node?) -> [(name: String, value: Yams.Node)] {
         let all = (node?.mapping.flatMap(YAMLNormalization.pairs) ?? []).map { (name: $0.key.scalar?.string ?? "", value: $0.value) }
-        // Releases before 0.7.0 accept any word as a delimiter. Their maps may have that row, and must read back unchanged.
+        // Keep a delimiter such as `none`. Releases before 0.7.0 accept any word there, and their maps must read back unchanged.
         return all.filter { !YAMLNormalization.isUnset($1, of: $0) || $0 == "family-delimiter" && $1.scalar?.string != "" }
     }
 

@@ -13,7 +13,7 @@ package struct InvisibleCharacters {
         for (index, line) in lines.enumerated() {
             let indentation = line.prefix { $0 == " " || $0 == "\t" }
             let rest = line.dropFirst(indentation.count).replacing("\t", with: " ").replacing(/(^| )#.*/, with: "")
-            guard !rest.isEmpty, let names = Self.names(in: indentation + rest) else { continue }
+            guard !rest.isEmpty, let names = Self.describe(in: indentation + rest) else { continue }
             let hint = "line \(index + 1) has \(names): type it again, with plain spaces"
             return ConfigurationProblem(file: problem.file, line: problem.line, text: "\(problem.text); \(hint)")
         }
@@ -24,13 +24,13 @@ package struct InvisibleCharacters {
     package var warnings: [ConfigurationProblem] {
         lines.indices.compactMap { index in
             let line = lines[index].replacing("\t", with: " ")
-            guard line.first(where: { $0 != " " }) != "#", let names = Self.names(in: line) else { return nil }
+            guard line.first(where: { $0 != " " }) != "#", let names = Self.describe(in: line) else { return nil }
             return finding(at: index, "has \(names), which would become part of a name, path or password: delete it unless you mean it")
         }
     }
 
     /// Names each kind of invisible character in the line, with its first column. Nil if the line has none.
-    package static func names(in line: Substring) -> String? {
+    package static func describe(in line: Substring) -> String? {
         var seen: Set<Unicode.Scalar> = []
         let found = line.unicodeScalars.enumerated().filter { isInvisible($1) && seen.insert($1).inserted }
         return found.isEmpty ? nil : found.prefix(3).map { "\(name(of: $1)) in column \($0 + 1)" }.joined(separator: " and ")

@@ -1,7 +1,6 @@
 import DecreeEncryption
 import DecreeSharding
 
-/// The passwords and hashes in a cluster file.
 extension ParsedFile {
     /// Whether the file has a password, or the hash of one.
     package var hasSecrets: Bool { hasPlainPasswords || possibleACLRules.contains { "#!".contains($0.first ?? " ") && $0.count == 65 } }

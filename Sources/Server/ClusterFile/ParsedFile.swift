@@ -51,7 +51,7 @@ package struct ParsedFile: Sendable {
     package func store(at given: String) throws(ExitFailure) {
         // Replace a symbolic link's target, and not the link.
         let path = URL(fileURLWithPath: given).resolvingSymlinksInPath().path
-        // The old file's permissions may be too open for plain passwords, if it had only hashes.
+        // Keep the old file's permissions, unless the new file introduces plaintext passwords, for which they may be too open.
         var former = stat()
         let keepsMode = stat(path, &former) == 0 && (!hasPlainPasswords || (try? ParsedFile(path: path))?.hasPlainPasswords == true)
         let file = try OutputFile(path, mode: keepsMode ? former.st_mode & 0o777 : 0o600)

@@ -32,7 +32,7 @@ package enum Quantity {
     }
 
     private static let sizePrefixes: [Character] = ["k", "m", "g", "t"]
-    /// Within these limits, no product or sum overflows.
+    /// Limits on the digits of a number and on the terms of a duration. They keep all products and sums from overflowing.
     private static let (digitsMax, termsMax): (Int, Int) = (22, 6)
 
     /// Parses a size into bytes, rounded up and clamped to `Int.max`. Returns nil if the text is not a size.

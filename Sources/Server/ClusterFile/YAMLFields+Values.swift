@@ -1,7 +1,6 @@
 import DecreePaxos
 import DecreeSharding
 
-/// Reads fields whose values have a special form.
 extension YAMLFields {
     mutating func optionalAddress(_ field: String) throws(ConfigurationProblem) -> Address? {
         guard let text = try optionalText(field) else { return nil }

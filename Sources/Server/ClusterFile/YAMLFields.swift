@@ -28,7 +28,6 @@ struct YAMLFields {
 
     var file: String { source.file }
 
-    /// Whether the field is present, and is a scalar.
     func isText(_ field: String) -> Bool { pairs.contains { $0.name == field && $0.value.scalar != nil } }
 
     /// Whether the field is present, but empty or `null`.

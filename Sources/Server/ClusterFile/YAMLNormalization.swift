@@ -6,14 +6,14 @@ import Yams
 enum YAMLNormalization {
     typealias Pair = (key: Yams.Node, value: Yams.Node)
 
-    /// Limits merges. They can nest, so a short file could otherwise expand to billions of fields.
+    /// The maximum number of mappings that `<<` may merge. Merges can nest, so a short file could otherwise expand to billions of fields.
     static let mergedMappingsMax = 64
 
     static let falseWords: Set<String> = ["false", "no", "off", "none"]
-    /// Security fields, which never count as unset. An empty value is more likely an unfilled template. Earlier releases also treated
-    /// `false` as a path, so an upgrade would drop the protection.
+    /// The fields for which no value counts as unset. An empty value there is probably an unfilled template. And earlier releases read
+    /// `false` as a path, so treating it as unset would drop the protection at an upgrade.
     private static let securityFields: Set<String> = ["tls", "users", "users-file"]
-    /// In these fields any word is a value. A node may be named `no`, for example.
+    /// The fields in which words such as `no` and `none` are real values, and do not mean unset. A node may be named `no`, for example.
     private static let freeTextFields: Set<String> = ["cluster", "datacenter", "keys", "leader", "from", "into"]
     /// These fields turn something on that is off by default.
     private static let optInFields: Set<String> = [

@@ -35,7 +35,7 @@ final class YAMLSource {
         case .scanner(let context, let problem, let mark, _), .parser(let context, let problem, let mark, _),
             .composer(let context, let problem, let mark, _):
             let around = context.map { "\($0.text) in line \($0.mark.line): " } ?? ""
-            // This happens with `keys: *`, for example. In YAML, a star at the beginning of a value marks an alias.
+            // YAML reads a value that begins with a star, as in `keys: *`, as an alias.
             let hint = (around + problem).contains("alias") ? "; write a value that begins with * in quotes" : ""
             return ConfigurationProblem(file: file, line: mark.line, text: "no valid YAML: \(around)\(problem)\(hint)")
         case .duplicatedKeysInMapping(let duplicates, let context):

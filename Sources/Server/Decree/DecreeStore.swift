@@ -11,7 +11,6 @@ import DecreeSharding
 ///
 /// A cancelled task gets a `DecreeError` immediately. It is `indeterminate` if a write was already in flight.
 public struct DecreeStore: Sendable {
-    /// The maximum number of attempts of a `transaction`.
     private static let attemptsMax = 100
     private static let retryBackoffMax = Duration.milliseconds(500)
 
@@ -22,7 +21,7 @@ public struct DecreeStore: Sendable {
 
     /// The value of a key, or nil if there is no such key.
     public func get(_ key: String) async throws(DecreeError) -> [UInt8]? {
-        guard case .value(let value) = try await execute(.query(.get(key: bytes(of: key)))) else { throw Self.unexpectedReplyError }
+        guard case .value(let value) = try await execute(.query(.get(key: keyBytes(of: key)))) else { throw Self.unexpectedReplyError }
         return value
     }
 
@@ -35,7 +34,7 @@ public struct DecreeStore: Sendable {
     public func set(_ key: String, to value: some Sequence<UInt8>, expiresIn: Duration? = nil) async throws(DecreeError) {
         let value = Array(value)
         let write = DecreeTransaction.Write(value: value, timeToLive: TimeToLive(expiresIn))
-        _ = try await execute(.mutation(write.mutation(of: bytes(of: key, value: value))))
+        _ = try await execute(.mutation(write.mutation(of: keyBytes(of: key, value: value))))
     }
 
     /// Sets a key to a string. With `expiresIn` it is deleted after that time, and otherwise it lives until it is deleted.
@@ -46,7 +45,7 @@ public struct DecreeStore: Sendable {
     /// Deletes a key. Returns whether it existed.
     @discardableResult
     public func delete(_ key: String) async throws(DecreeError) -> Bool {
-        try await execute(.mutation(.write(DeleteKeys(keys: [bytes(of: key)])))) == .integer(1)
+        try await execute(.mutation(.write(DeleteKeys(keys: [keyBytes(of: key)])))) == .integer(1)
     }
 
     /// Runs any Redis command on keys, including scripts and blocking commands. Its arguments may be any bytes.
@@ -96,7 +95,6 @@ public struct DecreeStore: Sendable {
             .unavailable, "other clients changed the keys of this transaction \(Self.attemptsMax) times: nothing has happened")
     }
 
-    /// Runs a command and returns its outcome. A failure is thrown.
     func execute(_ command: Command) async throws(DecreeError) -> Outcome { try Self.outcome(of: await node.execute(command)) }
 
     private static func outcome(of reply: ServiceReply) throws(DecreeError) -> Outcome {
@@ -108,7 +106,7 @@ public struct DecreeStore: Sendable {
     }
 
     /// Returns the key's bytes. Throws if the key or the value exceeds the cluster's size limits.
-    func bytes(of key: String, value: [UInt8] = []) throws(DecreeError) -> [UInt8] { try checkedKey(Array(key.utf8), value: value) }
+    func keyBytes(of key: String, value: [UInt8] = []) throws(DecreeError) -> [UInt8] { try checkedKey(Array(key.utf8), value: value) }
 
     func checkedKey(_ key: [UInt8], value: [UInt8]) throws(DecreeError) -> [UInt8] {
         guard key.count <= settings.keyBytesMax else {

@@ -19,7 +19,7 @@ public struct DecreeTransaction: Sendable {
     /// Each key that was read, with the slot of its last write. Keys are bytes, since Swift treats two encodings of "é" as equal strings.
     private var watchedKeys: [[UInt8]: WatchedKey] = [:]
     private var writes: [[UInt8]: Write] = [:]
-    /// Whether two reads of one key differed. The transaction must then fail, even if the key is absent again at the commit.
+    /// Whether two reads of one key differed. The transaction must then fail, even if the key was absent at first and is absent again.
     private var hasSeenInconsistentRead = false
 
     init(_ store: DecreeStore) { self.store = store }
@@ -27,7 +27,7 @@ public struct DecreeTransaction: Sendable {
     /// The value of a key, or nil if there is no such key. It sees the transaction's own writes.
     public mutating func get(_ key: String) async throws(DecreeError) -> [UInt8]? {
         if let write = writes[Array(key.utf8)] { return write.value }
-        let bytes = try store.bytes(of: key)
+        let bytes = try store.keyBytes(of: key)
         let both = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: [bytes])), .query(.get(key: bytes))])
         guard case .transaction(let outcomes?) = try await store.execute(.query(.transaction(both))), outcomes.count == 2,
             case .integers(let slots) = outcomes[0], let slot = slots.first.flatMap({ $0 }).map(UInt64.init(bitPattern:))

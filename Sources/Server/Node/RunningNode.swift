@@ -23,14 +23,14 @@ package final class RunningNode: Sendable {
     private let log: Logger
     private let isStopped = Atomic<Bool>(false)
 
-    /// `manager` is notified of the shards that the node leads. Without `control`, the node can't restart for new settings, and keeps
-    /// running after its removal. The default for `eventLoops` depends on the core count.
+    /// Starts the node. `manager` is notified of the shards that the node leads. Without `control`, the node can't restart for new
+    /// settings, and keeps running after its removal. The default for `eventLoops` depends on the core count.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
         control: ProcessControl? = nil, login: PasswordPolicy = .decidedByClusterFile
     ) async throws(ExitFailure) {
         let loopCount = eventLoops ?? LoopPlacement.defaultCount()
-        try Self.check(loopCount: loopCount)
+        try Self.validate(loopCount: loopCount)
         let openFiles = OpenFileBudget.withRaisedLimit()
         let clusterFileStamp = FileStamp(configurationPath)
         let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
@@ -39,7 +39,7 @@ package final class RunningNode: Sendable {
         let (access, usersInFiles) = try AccessFiles.read(configurationPath, cluster, node)
         let hasMap = configuration.copy != nil
         let leftovers = LeftoverReplicas(configuration)
-        let knownChanges = try NodeUsers.copy(in: directory)
+        let knownChanges = try NodeUsers.readStoredChanges(in: directory)
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
         let userChanges = knownChanges ?? ACLUserChanges()
         if cluster.nodes.count == 1, let knownChanges { try UsersVersion(in: directory).checkNotNewer(by: knownChanges.version) }
@@ -88,7 +88,7 @@ package final class RunningNode: Sendable {
         let parts = NodeContext(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
             encryption: access.encryption, sharedInfo: SharedNodeInfo(users: protection.effectiveUsers(users)),
-            clusterFileText: configuration.text,
+            clusterFileText: configuration.redactedText,
             mapIdentity: MapIdentity(in: directory, hadMap: hasMap), requests: requests, manager: manager, log: log)
         do {
             runtime = try await .start(
@@ -113,7 +113,7 @@ package final class RunningNode: Sendable {
         let nodeUsers = NodeUsers(
             files: usersInFiles, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, awaitsProtection: awaitsProtection,
             directory: directory, passwordGuard: passwordGuard, protection: protection, runtime, log: log)
-        accessFilesWatchTask = Self.watch(access, since: clusterFileStamp, nodeUsers, requests, log)
+        accessFilesWatchTask = Self.watchAccessFiles(access, since: clusterFileStamp, nodeUsers, requests, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)
         mapFollowerTask = Task { await follower.run() }
@@ -121,14 +121,14 @@ package final class RunningNode: Sendable {
             await MapTable(runtime).watch(beginningWith: configuration.firstMap, mapPolled: requests.mapPolled)
         }
         guard control == nil else { return }
-        // An embedded node has no `ProcessControl`. The map follower ends if the node must not serve, and the node then stops itself.
+        // An embedded node can't ask a process to exit. So it stops itself when the map follower ends, which means that it must not serve.
         Task { [weak self, mapFollowerTask] in
             await mapFollowerTask.value
             await self?.stop()
         }
     }
 
-    package static func check(loopCount: Int) throws(ExitFailure) {
+    package static func validate(loopCount: Int) throws(ExitFailure) {
         let range = LoopPlacement.allowedLoopCounts
         guard range.contains(loopCount) else {
             throw .usage("a node has \(range.lowerBound) to \(range.upperBound) event loops, not \(loopCount)")
@@ -138,7 +138,6 @@ package final class RunningNode: Sendable {
     /// Executes a command from this process, for any key of the cluster.
     package func execute(_ command: Command) async -> ServiceReply { await execute(LocalCommands.Request.command(command)) }
 
-    /// Executes an `InProcessRequest`.
     package func execute(words: [[UInt8]]) async -> ServiceReply { await execute(.words(words)) }
 
     private func execute(_ request: LocalCommands.Request) async -> ServiceReply {
@@ -159,7 +158,7 @@ package final class RunningNode: Sendable {
     }
 
     /// Watches the certificates and the users, until the returned task is cancelled.
-    private static func watch(
+    private static func watchAccessFiles(
         _ access: AccessFiles, since stamp: FileStamp, _ users: NodeUsers, _ requests: MapFollowerQueue, _ log: Logger
     )
         -> Task<Void, Never>

@@ -3,7 +3,7 @@ import DecreePaxos
 /// A JSON object whose first field is a checksum of the text after it, ignoring line ends. A text without that field counts as intact,
 /// since releases before 0.5.0 do not write it.
 package enum ChecksummedJSON {
-    /// How such an object begins, when pretty-printed and when compact.
+    /// The text before the checksum's value, in pretty-printed and in compact JSON.
     private static let checksumFieldPrefixes = ["{\n  \"checksum\" : \"", "{\"checksum\":\""]
 
     /// Inserts the checksum field. `object` must have at least one field.

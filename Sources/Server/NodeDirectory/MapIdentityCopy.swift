@@ -4,14 +4,15 @@ import DecreeSharding
 /// A node's copy of the map's identity (docs/internals/bootstrap.md, "The map's identity").
 package enum MapIdentityCopy: Hashable, Sendable {
     case known(UInt64)
-    /// The directory was restored. Its cluster is a new one, and must not take the identity of a former node that still runs.
+    /// The directory was restored from a backup. It starts a new cluster, which must not adopt the identity of an old node that still runs.
     case needsNewIdentity
 
     private static let needsNewIdentityText: String = "new"
 
     private static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/identity" }
 
-    /// Reads the copy, or returns nil if it is missing or damaged. The number is stored twice: one wrong digit would make all peers refuse.
+    /// Reads the copy, or returns nil if it is missing or damaged. The file has the number twice to detect damage, since peers would refuse
+    /// a node with a wrong identity.
     package static func read(_ directory: String) -> MapIdentityCopy? {
         let words = (try? FileText.read(path(directory)))?.split(whereSeparator: \.isWhitespace) ?? []
         guard words.count == 2, words[0] == words[1] else { return nil }

@@ -10,18 +10,18 @@ package import DecreeStorage
 /// (docs/internals/moving-keys.md, "A shard's range").
 package struct RangeCheck {
     private let cluster: ClusterDescription
-    /// The shards that belong on this node. The value is nil for a shard without files.
+    /// The stored keys of each shard that belongs on this node. The value is nil if the shard has no files yet.
     private let shards: [ShardID: StoredKeyLookup?]
-    private let stretches: [ShardHistory.RangeRoute]
+    private let rangeRoutes: [ShardHistory.RangeRoute]
 
     package init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeyLookup?]) {
         self.cluster = cluster
         self.shards = shards
-        stretches = cluster.history.stretches
+        rangeRoutes = cluster.history.stretches
     }
 
-    /// Throws if the cluster file contradicts the stored keys. Returns warnings instead for keys that an earlier release already hid, if no
-    /// cluster file could make all keys visible.
+    /// Throws if the cluster file contradicts the stored keys. It only returns a warning for keys that were already unreachable under an
+    /// earlier release, if no cluster file could make all keys reachable.
     package func run() throws(StorageError) -> [String] {
         var warnings: [String] = []
         for shard in cluster.shards {
@@ -35,8 +35,8 @@ package struct RangeCheck {
         return warnings
     }
 
-    /// Throws if a shard has handed keys over to a shard that the file lacks. Only for a new cluster: a node of a running one may have an
-    /// older map, and learns of the other shards later.
+    /// Throws if a shard has handed keys over to a shard that the cluster file lacks. Call this only for a new cluster. In a running
+    /// cluster, the node's map may just be outdated.
     package func requireAllReceivers() throws(StorageError) {
         for shard in cluster.shards {
             guard let keys = (shards[shard.id] ?? nil)?.keyTransfers.rangeAlreadyHandedOver(of: shard) else { continue }
@@ -89,7 +89,7 @@ package struct RangeCheck {
 
     private func hasOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
         guard let own = transfers.incoming else { return shard.source == nil }
-        // Accept any keys for an initial range, which may have been narrowed since the transfer.
+        // If the shard had its range from the start, accept any keys: the recorded range may have been narrowed since they left.
         return own.stage >= .handedOver && (own.isInitialRange || transfers.hasReceived(keys))
     }
 
@@ -101,7 +101,7 @@ package struct RangeCheck {
 
     private func checkKeysAreInRange(of shard: ShardDescription, _ stored: StoredKeyLookup) throws(StorageError) -> String? {
         var hidden = stored.keyTransfers.servedRanges
-        for stretch in stretches where stretch.holders.contains(shard.id) {
+        for stretch in rangeRoutes where stretch.holders.contains(shard.id) {
             hidden = hidden.flatMap { $0.subtracting(KeyBounds(stretch.keys)) }
         }
         var found = try stored.anyTableKey(in: hidden)
@@ -127,7 +127,7 @@ package struct RangeCheck {
         throw StorageError(.foreign, "\(fact): remove its from: in the cluster file")
     }
 
-    /// Whether the two shards' keys may interleave, so that no boundary would make all of them visible, as far as this node can tell.
+    /// Whether the stored keys of the two shards may interleave, so that no boundary separates them. True if this node can't tell.
     private func mayHaveInterleavedKeys(
         _ shard: ShardDescription, _ stored: StoredKeyLookup, with owner: ShardDescription?, in ranges: [KeyBounds]
     ) throws(StorageError) -> Bool {

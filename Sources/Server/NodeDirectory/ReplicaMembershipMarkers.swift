@@ -20,7 +20,8 @@ package struct ReplicaMembershipMarkers: Sendable {
     /// Throws if the folder can't be read, since `lostShardNames` would then be unreliable.
     package func checkIsReadable() throws(StorageError) { _ = try FileLookup.names(in: folder) }
 
-    /// The shards that have a marker but no replica, sorted. For a directory from before release 0.5.0, it uses the map's copy instead.
+    /// The shards that have a marker but no replica, sorted. Directories from before release 0.5.0 have no markers, so for them the node's
+    /// copy of the map says which replicas should exist.
     package func lostShardNames(by nodeName: String?) -> [String] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? shardsAssignedByMap(at: nodeName)
         return names.filter { !$0.contains(".") && !ReplicaPaths.isReplica("\(directory)/\($0)") }.sorted()

@@ -4,7 +4,6 @@ package import DecreeClusterFile
 import DecreeSharding
 import Foundation
 
-/// Finds the replicas in a node's directory.
 package enum ReplicaPaths {
     /// The folder of the map's replica. It is one level deeper than the shards, so that no program or script mistakes it for a shard.
     package static let mapFolder = ClusterDescription.mapName + "/replica"
@@ -29,7 +28,7 @@ package enum ReplicaPaths {
         let names: [String]
         do { names = try FileLookup.names(in: directory) } catch { throw ExitFailure(error) }
         guard FileLookup.mayExist(directory + "/") else { throw .inputOutput("can't read \(directory): is it there, and a directory?") }
-        // Other folders that can't be read, such as `lostShardNames+found`, are not the node's.
+        // Other folders that can't be read, such as `lost+found`, are not the node's.
         let isNode = names.contains("LOCK") || names.contains(ClusterDescription.mapName)
         let paths = names.filter { name in
             (try? hasReplicaFiles("\(directory)/\(name)")) ?? (isNode && !name.contains(".") && name != "lost+found")

@@ -2,10 +2,10 @@ package import DecreeClusterFile
 import DecreeSharding
 import DecreeStorage
 
-/// The file `DIR/USERS-VERSION`, which counts the changes that commands made to the users.
+/// The file `DIR/USERS-VERSION`, which counts the changes that ACL commands made to the users.
 ///
-/// It is outside `cluster.map`, so it reveals when that folder is lost or outdated. A node without peers would otherwise let in deleted
-/// users, and accept old passwords.
+/// It lies outside the folder `cluster.map`, so it reveals when that folder is lost or outdated. A node without peers would otherwise let
+/// in deleted users, and accept old passwords.
 package struct UsersVersion: Sendable {
     private let directory: String
 

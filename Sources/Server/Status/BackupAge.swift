@@ -1,4 +1,4 @@
-/// A backup's age: the time since the last write that it surely has. The clock that dated it may differ from the one that computes the age.
+/// A backup's age: the time since the last write that it surely has. One node's clock dates the backup, and another may compute the age.
 package struct BackupAge: Hashable, Sendable {
     /// The largest difference between correct clocks.
     private static let skewMillisecondsMax: UInt64 = 60_000
@@ -20,8 +20,8 @@ extension ClusterStatus {
         return ages.isEmpty ? nil : ages[ages.count / 2]
     }
 
-    /// The reachable nodes whose clocks may timestamp a backup, best first: the median clock, and then the slower ones. A slow clock only
-    /// makes the backup look older.
+    /// The reachable nodes that may timestamp a backup, best first: the one with the median clock, and then those with slower clocks. A
+    /// slow clock is harmless, since it only makes the backup look older.
     package var backupClockCandidates: [Answer] {
         let byClock = nodes.filter { $0.status?.clockMilliseconds != nil }.sorted {
             $0.status?.clockMilliseconds ?? 0 > $1.status?.clockMilliseconds ?? 0

@@ -2,7 +2,7 @@ import DecreeSharding
 
 /// Finds what is wrong with a cluster. Each cause is reported once, however many shards it affects.
 package struct ClusterDiagnosis {
-    /// A symptom of one replica or shard. Equal symptoms have the same cause.
+    /// A symptom of one replica or shard. Equal symptoms in several shards have the same cause, and are reported once.
     private enum Symptom: Hashable {
         case bootstrapping(awaited: [String])
         case cannotBootstrap(String)
@@ -11,14 +11,14 @@ package struct ClusterDiagnosis {
         case divergedHistories(nodes: [[String]])
         case diskFull
         case hungDisks(nodes: [String])
-        case dispute(nodes: [String])
+        case tablesDisagree(nodes: [String])
         case olderCopy(node: Int, String)
         case unusedReplica(node: Int)
         case lostReplica(node: Int)
-        case stall(node: Int, String, stopsShard: Bool)
+        case blockedByOtherProgram(node: Int, String, stopsShard: Bool)
         case longReader(node: Int, String)
         case stuckTable(node: Int, stopsShard: Bool)
-        case fetching(node: Int, isLed: Bool)
+        case fetchingSnapshot(node: Int, isLed: Bool)
         case checkingTable(node: Int, progress: String?, stopsShard: Bool)
         case stoppedByDamage(node: Int, reason: String)
         case noIntactTable
@@ -31,15 +31,14 @@ package struct ClusterDiagnosis {
     /// The distinct symptoms, in the order in which they were found.
     private var symptoms: [Symptom] = []
     private var shardsBySymptom: [Symptom: [String]] = [:]
-    /// The shards that have lost most of their voters.
     package private(set) var shardsWithoutMajority: [String] = []
     /// The lost voters of the shards in `shardsWithoutMajority`.
     private var missingVoters: Set<String> = []
-    /// Whether a shard has two histories. Nodes then refuse each other and have different maps, which is not reported separately.
+    /// Whether the replicas of some shard have diverged. Their nodes then refuse each other, so differing maps are not reported separately.
     private var hasTwoHistories: Bool = false
 
     private static let waitingShardsMax: Int = 3
-    /// How long a wait for the key range is normal. Every new shard waits for the map, and up to a second for other shards.
+    /// How long a new shard normally waits to learn its key range. It waits for the map, and up to a second for the other shards.
     private static let usualRangeWaitMilliseconds: Int = 3000
 
     package init(_ status: ClusterStatus) {
@@ -54,11 +53,11 @@ package struct ClusterDiagnosis {
         return (silent + symptoms.map(finding) + otherFindings).worstFirst.prependingRootCause(lostMajorityFinding)
     }
 
-    /// The findings for `decree status`, which prints its own lines for unreachable nodes, tables that differ, and older copies.
+    /// The findings for `decree status`, without what it prints itself: unreachable nodes, differing tables and rolled-back directories.
     package var findingsForStatusCommand: [ClusterFinding] {
         let shown: [Symptom] = symptoms.filter {
             switch $0 {
-            case .dispute, .olderCopy: false
+            case .tablesDisagree, .olderCopy: false
             default: true
             }
         }
@@ -88,7 +87,7 @@ package struct ClusterDiagnosis {
             return recordSymptom(.divergedHistories(nodes: nodesGroupedByHistory))
         }
         let leader = all.first { $0.replica.role == "leader" }?.replica
-        // The replicas that answered may follow a leader that did not answer this request.
+        // The shard may have a leader that did not answer this status request. Count it if another replica follows it and reaches it.
         let isLed: Bool =
             leader != nil
             || all.contains { node, replica in
@@ -102,7 +101,7 @@ package struct ClusterDiagnosis {
         }
         let hung = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
         let isStalled = all.contains { $0.replica.stall != nil }
-        // If all voters are stopped by damage, skip the lost-majority advice: they report the damage, and there is nothing to recover from.
+        // Don't report a lost majority if all voters are closed for damage. They report the damage, and there is nothing to recover from.
         let hasOnlyStoppedVoters = !voters.isEmpty && voters.allSatisfy { row.replica(of: name, on: $0)?.stoppedByDamage != nil }
         let isLost = !isLed && !hasOnlyStoppedVoters && !absent.isEmpty && absent.count * 2 >= voters.count
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
@@ -140,9 +139,11 @@ package struct ClusterDiagnosis {
             recordSymptom(.unservedKeys(source: source, stage: moves?.first { $0.shard == name }?.stage))
         }
         if leader?.hasRoom == false { recordSymptom(.diskFull) }
-        if let dispute = row.dispute(in: name) { recordSymptom(.dispute(nodes: dispute.tables.map(\.node))) }
+        if let dispute = row.dispute(in: name) { recordSymptom(.tablesDisagree(nodes: dispute.tables.map(\.node))) }
         for (node, replica) in all {
-            if let stall = replica.stall { recordSymptom(.stall(node: node, stall, stopsShard: !isLed || replica.role == "leader")) }
+            if let stall = replica.stall {
+                recordSymptom(.blockedByOtherProgram(node: node, stall, stopsShard: !isLed || replica.role == "leader"))
+            }
             if let reader = replica.longReader, replica.stall == nil { recordSymptom(.longReader(node: node, reader)) }
             if replica.isTableStuck { recordSymptom(.stuckTable(node: node, stopsShard: !isLed || replica.role == "leader")) }
             // Skip the advice to replace a replica if the majority is lost, since a replacement needs one.
@@ -154,7 +155,7 @@ package struct ClusterDiagnosis {
             } else if leader?.hasLostMember(on: row.nodes[node].name, to: replica) == true {
                 recordSymptom(.lostReplica(node: node))
             } else if replica.fetching != nil, all.allSatisfy({ $0.replica.snapshotLacks == nil }) {
-                recordSymptom(.fetching(node: node, isLed: isLed))
+                recordSymptom(.fetchingSnapshot(node: node, isLed: isLed))
             }
         }
     }
@@ -260,7 +261,7 @@ package struct ClusterDiagnosis {
                     .failure, "\(names) can't write: \(its) majority needs the hung disk of \(nodes.joined(separator: " or ")).",
                     "More than half of \(its) nodes have to run with a disk that works."
                 )
-            case .dispute(let nodes):
+            case .tablesDisagree(let nodes):
                 (
                     .warning, "\(names): the tables of \(nodes.joined(separator: " and ")) differ, and no majority has the same.",
                     "Start the other nodes, or run decree trust --node with the name of the node whose table is right."
@@ -280,7 +281,7 @@ package struct ClusterDiagnosis {
                     .warning, "\(name(node)) has lost its \(replica) of \(names), which \(verb("do")) not vote any more.",
                     status.replacementAdvice(for: status.nodes[node])
                 )
-            case .stall(let node, let cause, let stopsShard):
+            case .blockedByOtherProgram(let node, let cause, let stopsShard):
                 (
                     stopsShard ? .failure : .warning, "\(name(node)) can't write \(names): \(cause).",
                     "End that query, or leave its shell. The replica then goes on by itself."
@@ -308,7 +309,7 @@ package struct ClusterDiagnosis {
                     "\(name(node)), \(names): \(isOne ? "the table is" : "the tables are") stuck, and commands wait.",
                     "A very large command or the disk holds it up: see CLIENT LIST, and afterwards SLOWLOG GET. If it lasts, restart that node."
                 )
-            case .fetching(let node, let isLed):
+            case .fetchingSnapshot(let node, let isLed):
                 (
                     .passing, "\(name(node)), \(names): \(isOne ? status.cell(status.nodes[node], names)[0] : "they fetch snapshots").",
                     isLed

@@ -1,7 +1,6 @@
 import DecreeClusterFile
 import DecreeReplica
 
-/// The map, and the changes in progress.
 extension ClusterStatus {
     /// The status with the map as one more shard, for code that treats all groups alike. A map that is not bootstrapped yet is left out.
     package var includingMapAsShard: ClusterStatus {
@@ -13,7 +12,7 @@ extension ClusterStatus {
         return status
     }
 
-    /// The newest map that any node reports. Within an epoch, one whose change has finished is newer.
+    /// The newest map that any node reports. Of two with the same epoch, the one whose `decree apply` has finished counts as newer.
     package var newestMap: StatusDocument.Map? {
         nodes.compactMap { $0.status?.map }.max { ($0.epoch, $0.change == nil ? 1 : 0) < ($1.epoch, $1.change == nil ? 1 : 0) }
     }
@@ -22,8 +21,8 @@ extension ClusterStatus {
         nodes.compactMap { $0.status?.map?.replica }.max { $0.configuration < $1.configuration }?.voters ?? []
     }
 
-    /// Findings about the map and its changes. Without `hasMajorities`, the map's problems are left out, since they have the same cause as
-    /// those of the shards.
+    /// Findings about the cluster map and the changes in progress. If `hasMajorities` is false, problems of the map's group are left out,
+    /// since they have the same cause as the shards' lost majorities.
     func mapChangeFindings(hasMajorities: Bool) -> [ClusterFinding] {
         guard let map = newestMap else { return [] }
         var remainingSteps = shardsOfNewestMap.indices.flatMap { row($0).remainingSteps }
@@ -56,11 +55,11 @@ extension ClusterStatus {
         return findings
     }
 
-    /// The advice for a node that lost replicas. The leaders do the replacing, so the node's own `replace` setting does not matter.
+    /// The advice for a node that lost replicas. It depends on the other nodes' `replace` setting, since the leaders do the replacing.
     func replacementAdvice(for node: Answer) -> String {
         let command = "decree replace --endpoint \(node.via ?? node.client) --node \(node.name)"
         let others = nodes.filter { $0.name != node.name }.compactMap(\.status)
-        // The leaders replace only empty replicas automatically.
+        // Automatic replacement covers only empty replicas. A replica with data needs the command.
         let replicas = (node.status?.shards ?? []) + [node.status?.map?.replica].compactMap(\.self)
         let hasData = replicas.contains { $0.role == ShardReport.Role.notMember.rawValue && $0.chosenUpTo > 0 }
         guard !hasData, !others.isEmpty, others.allSatisfy({ $0.replacesAutomatically == true }) else { return "Run \(command)." }
@@ -85,7 +84,7 @@ extension ClusterStatus {
         return .init(weight: .passing, text: "\(node.name) is at epoch \(map.epoch) of the map.", advice: "It follows by itself.")
     }
 
-    /// The remaining steps of a change, for the single shard of a `row`.
+    /// Describes the key moves and replica moves that one shard has yet to finish. This status must come from `row`.
     private var remainingSteps: [String] {
         guard let name = shardNames.first, let leader = leader(of: name), let view = replica(of: name, on: leader) else { return [] }
         var remainingSteps = (view.keyMoves ?? []).filter { !$0.isOver }.map {

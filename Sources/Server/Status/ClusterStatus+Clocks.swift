@@ -1,7 +1,6 @@
 import DecreeShardState
 import DecreeSharding
 
-/// Finds shards whose time is ahead of the wall clocks.
 extension ClusterStatus {
     package static let clockAdvice: String = "Check that the clocks of the nodes are right, then send DECREE RESETCLOCK to any node"
 

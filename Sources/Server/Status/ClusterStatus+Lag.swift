@@ -2,7 +2,7 @@ import DecreeSharding
 
 /// Finds nodes whose replicas are so far behind that the loss of another node would pause their shards.
 extension ClusterStatus {
-    /// The lag that is reported: far more than distance or a burst of writes causes. The alert `DecreeFollowerBehind` uses the same.
+    /// The lag from which a follower is reported, as in the alert `DecreeFollowerBehind`. Distance and bursts of writes cause far less.
     private static let lagMillisecondsMax = 10_000
 
     var lagFindings: [ClusterFinding] {

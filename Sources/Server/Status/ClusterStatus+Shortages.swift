@@ -1,9 +1,8 @@
 import DecreeReplica
 import DecreeSharding
 
-/// Finds disks that have no space for a snapshot.
 extension ClusterStatus {
-    /// One clause for each node that lacks space for a snapshot of any of these shards. It names the largest shortfall.
+    /// Returns a message for each node that lacks disk space for a snapshot of any of these shards. It names the largest shortfall.
     package func snapshotSpaceShortages(of shards: [String]) -> [String] {
         let names = Set<String>(shards)
         return nodes.compactMap { node in

@@ -46,14 +46,14 @@ extension ClusterStatus {
         let isSilent = peer.hearsByUDP != true && peer.hearsByTCP != true
         guard peer.path != "down" || !isSilent else { return "\(peer.node) down" }
         let missing = [
-            missing("UDP", peer.node, isReceiving: peer.hearsByUDP, isSending: peer.reachesByUDP),
-            missing("TCP", peer.node, isReceiving: peer.hearsByTCP, isSending: peer.reachesByTCP),
+            brokenPathText("UDP", peer.node, isReceiving: peer.hearsByUDP, isSending: peer.reachesByUDP),
+            brokenPathText("TCP", peer.node, isReceiving: peer.hearsByTCP, isSending: peer.reachesByTCP),
         ]
         let path = peer.path == "down" ? peer.path : peer.path.uppercased()
         return (["\(peer.node) \(path)"] + missing.compactMap { $0 }).joined(separator: ", ")
     }
 
-    private func missing(_ name: String, _ peer: String, isReceiving: Bool?, isSending: Bool?) -> String? {
+    private func brokenPathText(_ name: String, _ peer: String, isReceiving: Bool?, isSending: Bool?) -> String? {
         switch (isReceiving ?? true, isSending ?? true) {
         case (true, true): nil
         case (false, true): "no \(name) from \(peer)"

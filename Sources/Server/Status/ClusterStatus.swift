@@ -8,7 +8,6 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         package var datacenter: String
         package var client: String
         package var status: StatusDocument?
-        /// The reason why there is no status.
         package var error: String?
         /// The endpoint through which the node answered. Nil if that was `client`.
         package var via: String?
@@ -33,7 +32,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         self.nodes = nodes
     }
 
-    /// The shards of the node with the newest map. Within an epoch the longest list wins, since a node's own file may have added shards.
+    /// The shards as reported by the node with the newest map. On a tie, the longest list wins, since a node's file may have added shards.
     package var shardsOfNewestMap: [StatusDocument.Shard] {
         nodes.compactMap(\.status).max { ($0.map?.epoch ?? 0, $0.shards.count) < ($1.map?.epoch ?? 0, $1.shards.count) }?.shards ?? []
     }
@@ -59,7 +58,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         nodes.lazy.compactMap { $0.status?.shards.first { $0.name == shard }?.dispute }.first
     }
 
-    /// Whether the node is a member of the group according to its leader, perhaps with an earlier replica. True without a leader.
+    /// Whether the shard's leader lists the node as a member, even if with a replica that it has since lost. True if there is no leader.
     package func isMember(_ node: String, _ shard: String) -> Bool {
         leader(of: shard).flatMap { replica(of: shard, on: $0) }?.members?.contains { $0.node == node } ?? true
     }
@@ -77,8 +76,8 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
 
     private func promisedRound(_ node: String, _ shard: String) -> UInt64 { replica(of: shard, on: node)?.promised.round ?? 0 }
 
-    /// Groups the shard's nodes by genesis checksum, which changes with a restore or a recovery. If those agree, it groups all nodes by the
-    /// map's identity instead, since a node of a former cluster may share no shard with the others.
+    /// Groups the nodes that share the shard's history, by its genesis checksum, which a restore or a recovery changes. If the checksums
+    /// agree, the nodes are grouped by their map's identity instead: a node of a former cluster may share no shard with the others.
     package func nodesGroupedByHistory(of shard: String) -> [[String]] {
         let byGenesis = nodeNames { replica(of: shard, on: $0.name)?.genesis }
         let byIdentity = nodeNames { $0.status?.map?.identity }
@@ -101,7 +100,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         nodes.compactMap { node in replica(of: shard, on: node.name).flatMap { $0.hasReplica ? (node, $0) : nil } }
     }
 
-    /// Returns the status of a single shard. With a thousand shards, searching all of them for each cell would take seconds.
+    /// Returns this status reduced to one shard, for one row of the display. Searching a thousand shards for each cell would take seconds.
     package func row(_ ordinal: Int) -> ClusterStatus {
         var row = self
         let name = shardsOfNewestMap[ordinal].name

@@ -18,14 +18,14 @@ struct LeadershipFindings {
         guard let count = replicas.compactMap(\.shard.recentElections).max() else { return nil }
         return ClusterFinding(
             weight: .warning,
-            text: "The leader of \(shards { $0.recentElections != nil }) keeps changing: \(count) elections in two minutes.",
+            text: "The leader of \(shardNamesText { $0.recentElections != nil }) keeps changing: \(count) elections in two minutes.",
             advice: "The nodes' logs say why each one no longer leads. Look for restarts, pauses, a slow disk or a lossy link.")
     }
 
     private var throttledWriteFindings: [ClusterFinding] {
         Set(replicas.compactMap(\.shard.slowsWritesFor)).sorted().map { node in
             ClusterFinding(
-                weight: .warning, text: "Writes of \(shards { $0.slowsWritesFor == node }) are slowed, so that \(node) catches up.",
+                weight: .warning, text: "Writes of \(shardNamesText { $0.slowsWritesFor == node }) are slowed, so that \(node) catches up.",
                 advice: "If this lasts, the link to \(node) or its machine is too slow for the load.")
         }
     }
@@ -35,14 +35,14 @@ struct LeadershipFindings {
         return ClusterFinding(
             weight: .passing,
             text:
-                "The preferred leader of \(shards { $0.handoverDelaySeconds != nil }) has not kept its leadership, and waits \(seconds) s.",
+                "The preferred leader of \(shardNamesText { $0.handoverDelaySeconds != nil }) has not kept its leadership, and waits \(seconds) s.",
             advice: "It regains leadership by itself, or immediately after its restart.")
     }
 
     private var longTimeoutFinding: ClusterFinding? {
         guard let factor = replicas.compactMap(\.shard.timeoutFactor).max() else { return nil }
         let nodes = Set(replicas.filter { $0.shard.timeoutFactor != nil }.map(\.node)).sorted()
-        // Warn if an overloaded leader could not hand over, although a healthy node would serve its clients better.
+        // Make it a warning if an overloaded node still leads although most nodes are healthy, and would serve the clients better.
         let hasLateLeader = replicas.contains { $0.shard.role == "leader" && $0.shard.timeoutFactor ?? 1 >= Self.overloadedTimeoutFactor }
         let isStarving = hasLateLeader && Set(replicas.map(\.node)).count > 2 * nodes.count
         return ClusterFinding(
@@ -51,7 +51,7 @@ struct LeadershipFindings {
             advice: "If this lasts, the machine is short of processor time, or its disk or network stalls. Name other leaders meanwhile.")
     }
 
-    private func shards(where isConcerned: (StatusDocument.Shard) -> Bool) -> String {
+    private func shardNamesText(where isConcerned: (StatusDocument.Shard) -> Bool) -> String {
         NameList.text(Set(replicas.map(\.shard).filter(isConcerned).map(\.name)).sorted())
     }
 }

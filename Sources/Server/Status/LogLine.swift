@@ -39,7 +39,7 @@ package enum LogLine {
     package static func of(_ level: Logger.Level, node: String?, shard: String?, _ text: String) -> String {
         let (form, ownNode) = setting.withLock { ($0.form, $0.node) }
         let text = text.replacing("\n", with: " ")
-        let time = time()
+        let time = timestamp()
         guard form == .json else { return "\(time) \(level) \(node ?? "decree"): \(shard.map { $0 + ": " } ?? "")\(text)" }
         let fields = [("time", time), ("level", "\(level)"), ("node", node ?? ownNode), ("shard", shard), ("message", text)]
         return "{" + fields.compactMap { name, value in value.map { "\"\(name)\":\(quoted($0))" } }.joined(separator: ",") + "}"
@@ -62,5 +62,5 @@ package enum LogLine {
     }
 
     /// The current time in ISO 8601, in UTC with milliseconds.
-    package static func time() -> String { Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)) }
+    package static func timestamp() -> String { Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)) }
 }

@@ -4,7 +4,7 @@ package import DecreeSharding
 
 /// Texts for a node's log: a replica's elections, its group's bootstrapping and members, and problems with tables and snapshots.
 package enum NoticeText {
-    private static func names(_ dispute: TableDispute, _ cluster: ClusterDescription) -> String {
+    private static func disputeText(_ dispute: TableDispute, _ cluster: ClusterDescription) -> String {
         dispute.reportedHashes.map { cluster.node($0.node)?.name ?? "\($0.node)" }.joined(separator: " AND ")
     }
 
@@ -17,7 +17,7 @@ package enum NoticeText {
             """
         case .tablesDifferWithoutQuorum(let dispute):
             """
-            THE TABLES OF \(names(dispute, cluster)) DIFFER at slot \(dispute.slot), and no majority has the same: nobody can tell \
+            THE TABLES OF \(disputeText(dispute, cluster)) DIFFER at slot \(dispute.slot), and no majority has the same: nobody can tell \
             which is right; compare them with sqlite3, then run decree trust --node with the name of the node whose table is right
             """
         case .snapshotDiffersFromPeers(let slot, let isByQuorum):

@@ -25,7 +25,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var transport: Transport
     /// The node's view of the cluster map. Nil if the node runs release 0.1.0.
     package var map: Map?
-    /// The age of the last acknowledged write that the newest backup surely has. Nil if this node knows of no backup.
+    /// The age of the newest backup, counted from the last acknowledged write that it surely has. Nil if this node knows of no backup.
     package var backupAgeSeconds: Int64?
     /// How often this process closed a replica to check or rebuild its table.
     package var tableFailures: Int?
@@ -46,7 +46,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var epoch: Int
         /// Describes a `decree apply` that has not finished.
         package var change: String?
-        /// Why the node does not run as the map says, and what to do.
+        /// Why the node's configuration differs from the cluster map, and what the operator should do.
         package var difference: String?
         package var replica: Shard?
         /// True from a `decree recover` until the next `decree apply`. Nil otherwise.
@@ -86,8 +86,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var appliedUpTo: UInt64
         /// The last slot for which this replica has an entry.
         package var lastSlot: UInt64
-        /// The hash of the whole table, at a slot at which all replicas compute one for comparison. Nil until the first such slot after the
-        /// start.
+        /// The latest hash of the whole table. All replicas compute one at the same slots, for comparison. Nil until the first such slot
+        /// after the node's start.
         package var tableHash: TableHash?
         /// Set while the replicas' tables differ, and no majority agrees. An operator has to say which is right (`decree trust`).
         package var dispute: Dispute?
@@ -103,11 +103,11 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var isHandingOver: Bool
         /// Whether the group is idle, and relies on node-level heartbeats. Nil without a replica, or if the node runs release 0.1.0.
         package var isQuiescent: Bool?
-        /// An upper bound on how stale this table is, or nil if there is none.
+        /// An upper bound on how stale this replica's table is. Nil if no bound is known.
         package var stalenessMilliseconds: Double?
         /// The voters and learners of the configuration in force.
         package var members: [GroupMember]?
-        /// True while an earlier configuration still governs open slots. Until then, its majority is needed too.
+        /// True while a membership change has not fully taken effect. A majority of the previous configuration is then still needed too.
         package var isConfigurationPending: Bool?
         /// The log is compacted up to this slot, or soon will be.
         package var compactedUpTo: UInt64?
@@ -117,7 +117,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var fetching: Fetching?
         /// The newest snapshot that this replica has reported since the process started.
         package var snapshot: Snapshot?
-        /// Set if the disk lacked the space to make or receive a snapshot in the last 30 s.
+        /// Set if making or receiving a snapshot failed for lack of disk space in the last 30 s: how much space was missing.
         package var snapshotLacks: Shortage?
         /// Filled in by the leader: the progress of the other replicas.
         package var followers: [Follower]
@@ -125,7 +125,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var featureLevel: UInt16?
         /// α: a change of members takes effect this many slots later.
         package var alpha: Int?
-        /// The nodes on which the cluster file places replicas. Nil from releases that have one on each node.
+        /// The nodes on which the cluster file places the shard's replicas. Nil from releases that always have a replica on every node.
         package var nodes: [String]?
         /// The size of the replica's files, as of the last scan.
         package var fileBytes: UInt64?
@@ -133,17 +133,17 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var isDispensable: Bool?
         /// Set if this directory was rolled back to an older copy, and so does not vote. It says which node detected that, and what to do.
         package var olderCopy: String?
-        /// Filled in by the leader: keys that move to other shards, or have moved.
+        /// The key ranges that are moving, or have moved, to other shards. Only the leader reports them.
         package var keyMoves: [KeyMove]?
         /// True if this replica votes and keeps the log, and has no keys. Nil otherwise.
         package var isWitness: Bool?
-        /// How many cross-shard transactions have waited here for more than a second. `undecided` has the oldest. Both are nil if there are
-        /// none.
+        /// How many cross-shard transactions have waited here for their decision for over a second. `undecided` lists the oldest of them.
+        /// Both fields are nil if there are none.
         package var undecidedCount: Int?
         package var undecided: [Transaction]?
         /// Distinguishes this group from one that a restore created. Nil before the bootstrap, and before release 0.3.0.
         package var genesis: String?
-        /// How far the time by which keys expire is ahead of this node's wall clock. Nil without a recent table.
+        /// How far the shard's clock, by which keys expire, is ahead of this node's wall clock. Nil unless the replica's table is recent.
         package var clockLeadMilliseconds: Int64?
         /// The number of keys in all databases of this replica's table. `tableBytes` is the size of its file.
         package var keyCount: UInt64?
@@ -158,7 +158,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var checkProgress: String?
         /// Why the replica stays closed, and what to do. Nil before release 0.7.0.
         package var stoppedByDamage: String?
-        /// Whether a restart would find the newest configuration in force. Nil before release 0.4.0.
+        /// Whether the last membership change has taken effect and is durable, so that it survives a restart. Nil before release 0.4.0.
         package var isConfigurationStored: Bool?
         /// Set while the disk is slow: how long a sync of the ledger takes.
         package var slowSyncMilliseconds: Int?
@@ -174,28 +174,28 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var readLeaseHolders: [String]?
         /// How many reads of this node's clients have gone to a leader on another node since the replica started.
         package var forwardedReadCount: Int?
-        /// Set if the bootstrap can't finish by itself: the reason.
+        /// Why the group's bootstrap can't finish without an operator. Nil if nothing blocks it.
         package var bootstrapObstacle: String?
         /// Set while the leader keeps changing: the number of elections in the last two minutes.
         package var recentElections: Int?
         /// Set while the replica has backed off: how many times longer than usual it waits for its peers.
         package var timeoutFactor: Int?
-        /// Set while this leader has backed off: how long until it hands over to the preferred leader.
+        /// How long this leader still delays its handover to the preferred leader. Nil unless the leader has backed off.
         package var handoverDelaySeconds: Int?
-        /// Set while this leader slows writes down: the follower that has to catch up.
+        /// The name of the follower for which this leader is slowing writes down, so that it can catch up.
         package var slowsWritesFor: String?
-        /// Set while a shard that started empty does not know its key range: how long its leader has waited. 0 at a follower.
+        /// How long the leader of a shard that started empty has waited to learn its key range. 0 at a follower, and nil once it is known.
         package var rangeWaitMilliseconds: Int?
-        /// Set by the leader while no shard serves keys that this one should receive by a split or a merge: the source shard.
+        /// The source shard of a split or merge whose keys should come to this shard, while no shard serves them. Only the leader sets it.
         package var awaitsKeysFrom: String?
     }
 
     package struct Transaction: Codable, Hashable, Sendable {
         package var id: String
         package var participants: [String]
-        /// Filled in by the leader: the participants that do not answer.
+        /// The participating shards that do not answer. Only the leader reports them.
         package var waitingFor: [String]
-        /// The first keys that it locks in this shard, quoted.
+        /// The first few keys that the transaction has locked in this shard, quoted.
         package var keys: [String]
         package var ageSeconds: Int
     }
@@ -203,11 +203,11 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package struct KeyMove: Codable, Hashable, Sendable {
         /// The shard that gets the keys.
         package var shard: String
-        /// `copying`, `handingOver`, `handedOver`, `finished` or `calledOff`.
+        /// The stage of the move: `copying`, `handingOver`, `handedOver`, `finished` or `calledOff`.
         package var stage: String
         /// How many keys this leader has copied.
         package var copiedCount: Int
-        /// True if the shard gives all its keys away.
+        /// True if the move is a merge, in which the shard gives all its keys away.
         package var isMerge: Bool?
         /// True while a merging shard still has a record of a cross-shard transaction.
         package var hasParts: Bool?
@@ -220,7 +220,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package struct GroupMember: Codable, Hashable, Sendable {
         package var node: String
         package var incarnation: String
-        /// False for a learner.
+        /// Whether the member votes. A learner does not.
         package var isVoter: Bool
 
         package var isWitness: Bool { UInt64(incarnation, radix: 16).map { Incarnation(rawValue: $0).isWitness } ?? false }
@@ -231,7 +231,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var source: String?
         package var slot: UInt64
         package var storedBytes: UInt64
-        /// 0 while the size is not known.
+        /// The snapshot's size, or 0 while it is not known.
         package var byteCount: UInt64
     }
 
@@ -243,13 +243,13 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package struct Snapshot: Codable, Hashable, Sendable {
         package var slot: UInt64
         package var byteCount: UInt64
-        /// 16 hexadecimal digits.
+        /// The hash, as 16 hexadecimal digits.
         package var hash: String
     }
 
     package struct TableHash: Codable, Hashable, Sendable {
         package var slot: UInt64
-        /// 16 hexadecimal digits.
+        /// The hash, as 16 hexadecimal digits.
         package var hash: String
     }
 
@@ -259,7 +259,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
 
         package struct Table: Codable, Hashable, Sendable {
             package var node: String
-            /// 16 hexadecimal digits.
+            /// The hash, as 16 hexadecimal digits.
             package var hash: String
         }
     }
@@ -326,7 +326,7 @@ extension StatusDocument.Shard {
     package var nonDefaultReads: String? { reads == ReadMode.lease.rawValue ? nil : reads }
     package var hasKeys: Bool { hasReplica && isWitness != true }
 
-    /// Whether `node` has lost its member of this group: `replica` there is still bootstrapping, and the group lists another incarnation.
+    /// Whether `node` has lost its replica of this group: its current `replica` is bootstrapping, and the group lists an earlier one.
     func hasLostMember(on node: String, to replica: StatusDocument.Shard) -> Bool {
         replica.role == "unborn" && members?.contains { $0.node == node && $0.incarnation != replica.incarnation } == true
     }

@@ -52,7 +52,7 @@ struct BenchRun: ParsableCommand {
         }
     }
 
-    /// Runs the load. A signal ends it early, so that the results so far are still reported. That signal is returned too.
+    /// Runs the load, and returns its results. A signal ends it early; the results so far are then returned with that signal's number.
     private func measure(_ settings: LoadSettings) throws -> (LoadOutcome, interruption: Int32?) {
         try Server.check(settings.endpoints)
         if fill {
@@ -62,7 +62,7 @@ struct BenchRun: ParsableCommand {
         let control = LoadControl()
         let interruption = Mutex<Int32?>(nil)
         let signals = WatchedSignals([SIGINT, SIGTERM]) { number in
-            // The load still waits for its replies. A second signal ends the program without them.
+            // After this signal, the load still waits for outstanding replies. Let a second signal end the program immediately.
             DefaultSignals.restore(number)
             interruption.withLock { $0 = number }
             control.stop()

@@ -22,7 +22,6 @@ struct Connection: ParsableArguments {
     private static var localEndpoint: String? { Variable.data.text == nil ? nil : try? NodeOptions.parse([]).local.endpoint() }
 }
 
-/// The credentials of a command.
 struct Login: ParsableArguments {
     @Option(help: ArgumentHelp("The ACL user to log in as. The password comes from DECREE_PASSWORD.", valueName: "name"))
     var user: String?
@@ -42,7 +41,6 @@ struct Login: ParsableArguments {
     }
 }
 
-/// The options for a cluster with TLS.
 struct TLSOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Connect with TLS, and trust this CA certificate.", valueName: "authority.pem"))
     var tls: String?

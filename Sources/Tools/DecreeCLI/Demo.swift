@@ -15,12 +15,12 @@ struct Demo: AsyncParsableCommand {
     @Option(help: "The first of three client ports. The peer ports are 100 higher, and the HTTP ports 200.")
     var port = 7001
 
-    @Option(help: ArgumentHelp("The round trip between any two nodes, such as 30ms.", valueName: "time"), transform: Self.milliseconds)
+    @Option(help: ArgumentHelp("The round trip between any two nodes, such as 30ms.", valueName: "time"), transform: Self.parseMilliseconds)
     var distance: Int = 0
 
     @OptionGroup var log: LogOptions
 
-    private static func milliseconds(_ text: String) throws -> Int {
+    private static func parseMilliseconds(_ text: String) throws -> Int {
         let number = try OptionValue.time(text, in: .milliseconds, defaultUnit: .milliseconds)
         guard DemoCluster.distanceRange.contains(number) else {
             throw ValidationError("write a round trip from 0ms to \(DemoCluster.distanceRange.upperBound)ms, such as 30ms")

@@ -53,7 +53,7 @@ struct CompletenessOptions: ParsableArguments {
             "Succeed although the source may lack writes, or may not reach the instant of --until or --before exactly.")
     var allowMissingWrites = false
 
-    /// The keys for which the source has to reach the instant.
+    /// Returns the keys for which the source must have all writes up to the selected time. Nil if missing writes are allowed.
     func required(_ keys: KeyFilter) -> KeyFilter? { allowMissingWrites ? nil : keys }
 }
 
@@ -81,7 +81,6 @@ struct KeyOptions: ParsableArguments {
 }
 
 extension [String] {
-    /// Validates the values of `--from`.
     func validateAsSources() throws {
         guard count == 1 || !contains(StandardStream.path) else { throw ValidationError("--from - does not go with another --from") }
     }

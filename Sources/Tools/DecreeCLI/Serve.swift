@@ -39,7 +39,7 @@ struct Serve: AsyncParsableCommand {
     func run() async throws {
         let logSettings = LogSettings(form: try log.use(), level: try Variable.logLevel.value(unless: logLevel) ?? .notice)
         let loopCount = try Variable.eventLoops.value(unless: eventLoops)
-        if let loopCount { try RunningNode.check(loopCount: loopCount) }
+        if let loopCount { try RunningNode.validate(loopCount: loopCount) }
         guard node.directory != "" else { throw ExitFailure.usage("--data is empty: name the node's directory") }
         let local = node.local
         if isSingleNode {
@@ -62,7 +62,8 @@ struct Serve: AsyncParsableCommand {
             stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, login: rule, restore: NodeRestore.recover)
     }
 
-    /// Checks the options of a start with a cluster file. Single-node variables are allowed, since an image sets some for all containers.
+    /// Throws if the options do not fit a start with a cluster file. Environment variables for a single node are tolerated, since a
+    /// container image sets some of them for all containers.
     private func checkOptionsForFile() throws(ExitFailure) {
         if let option = single.firstGivenOption {
             throw .usage("\(option) does not go with a cluster file, which has the ports and the users")

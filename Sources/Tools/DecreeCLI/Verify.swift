@@ -19,7 +19,7 @@ struct Verify: ParsableCommand {
     var path: String
 
     func run() throws {
-        // A missing path exits like any other defect, since a script that checks backups expects a single exit code.
+        // Report a missing path with the same exit code as a damaged backup, since scripts that check backups expect a single code.
         guard path == StandardStream.path || access(path, F_OK) == 0 else { throw OutputFile.failure("read", path) }
         guard try ScratchDirectory.withBackup(at: path, isIntact) else { throw ExitCode(74) }
     }

@@ -10,10 +10,10 @@ package enum ApplyEvent {
     case wrote(Mutation, slot: UInt64, isLast: Bool, isRefused: Bool = false)
     /// A deferred command has finished.
     case finished(CommandID, Outcome)
-    /// The entry at `slot`, or a part of it, has no effect.
+    /// The entry at `slot`, or some of its commands, had no effect.
     case refused(RefusedCommands, slot: UInt64)
-    /// The command's reads take too long to run while the log is applied. A replica that needs their outcome runs them on a copy of the
-    /// current rows.
+    /// The command's reads would take too long to run while the log is being applied. A replica that needs their outcome runs them
+    /// separately, on a copy of the current rows.
     case read(LongRead)
     /// This shard's part of a cross-shard transaction changed. Nil means that it was removed.
     case part(TransactionID, OpenTransaction?)

@@ -4,7 +4,7 @@ import DecreeRows
 /// Runs one step of a command: as much of it as `workLeft` allows.
 struct CommandStepper {
     private let command: SessionCommand
-    /// The command's own slot. It becomes the version of the written keys, whichever entry does the work.
+    /// The slot of the command's own log entry. Written keys get it as their version, even if a later entry does the work.
     private let slot: UInt64
     private(set) var progress: CommandProgress
     private(set) var workLeft: Int
@@ -38,7 +38,7 @@ struct CommandStepper {
         case .write(let write):
             let outcome = try proceed(write, &interpreter, on: &rows)
             if step != slot { try chargeForLoadedString(of: write, in: rows) }
-            // Most commands finish in their own entry, and need no report.
+            // Report progress only for a command that takes several steps. Most commands finish within their own entry.
             if step != slot || outcome == nil {
                 try report(.wrote(command.mutation, slot: slot, isLast: outcome != nil, isRefused: outcome?.isRefusal == true), &rows)
             }
@@ -48,7 +48,8 @@ struct CommandStepper {
         }
     }
 
-    /// Whether the command is a batch that can't fail as a whole. Each client's command in it then reports its own events, as in a commit.
+    /// Whether the command is a batch of several clients' commands that is sure not to be rolled back. If so, each of those commands
+    /// reports its own events, as in the commit of a cross-shard transaction.
     private func isInfallibleBatch(_ interpreter: borrowing Interpreter, over rows: some Rows) throws -> Bool {
         guard case .transaction(let batch) = command.mutation, batch.isBatch, batch.reply == nil, command.workMax != nil,
             interpreter.serves(command.mutation, rules: command.rules)
@@ -62,12 +63,12 @@ struct CommandStepper {
         }
     }
 
-    /// Tries to run the whole command within this step. Returns nil if it has to run in steps. That includes a single write with a work
-    /// limit, which splits itself into steps.
+    /// Tries to run the whole command within this step. Returns nil if it has to run in several steps. A single write that has a work limit
+    /// always gets nil, since it divides its own work.
     private mutating func performIfShort<Base: Rows>(
         isAtOwnSlot: Bool, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
-        // A write whose entry has no work limit either follows the rules of an earlier release, or is always short.
+        // A write without a work limit runs whole: either it follows the rules of an earlier release, or it is always short.
         if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation, rules: command.rules) { return nil }
         let limit = WorkLimit(workLeft, chargesWholeStrings: command.rules < .fourth, chargesLoadedBytes: command.rules >= .seventh)
         defer { workLeft = limit.workLeft - 2 * Work.lookUp - Work.write }
@@ -86,7 +87,7 @@ struct CommandStepper {
             let bytesMax = command.answerBytesMax.map(Int.init) ?? .max
             guard Interpreter.hasShortAnswers(transaction, within: bytesMax) else {
                 guard command.isOrdered else { return try interpreter.perform(command, slot: slot, on: &rows) }
-                // Hand the command to the leader only at its own slot, when no later command of its connection can have been applied.
+                // `takesLong` makes the leader run the command. That is safe only at its own slot, before later commands can be applied.
                 if isAtOwnSlot, command.rules >= .seventh { return .failed(.takesLong) }
                 // Use up this step's budget. Otherwise several such transactions could run back to back.
                 limit.workLeft = -Int(UInt32.max)
@@ -97,7 +98,7 @@ struct CommandStepper {
                     return .failed(.tooMuchWorkAfterWaiting)
                 }
             }
-            // The transaction's conditions hold, and its keys are locked from now on. The attempt used up this step's budget.
+            // Run the transaction in steps. Its conditions hold, and its keys are now locked. The attempt used up this step's budget.
             progress.time = transaction.preconditions?.time ?? progress.time
             return nil
         }
@@ -111,8 +112,8 @@ struct CommandStepper {
         return outcome
     }
 
-    /// Charges for the string that the write loaded, so that a step can't bring unlimited long strings into the table's batch. Either
-    /// `isOrdered` or `rules >= .seventh` implies feature level 7.
+    /// Deducts the cost of the string that the write loaded from `workLeft`, so that one step can't load many long strings into the table's
+    /// batch. This applies from feature level 7 on, which either `isOrdered` or `rules >= .seventh` shows.
     private mutating func chargeForLoadedString(of write: AnyWrite, in rows: some ReadableRows) throws {
         guard command.isOrdered || command.rules >= .seventh, exchange(&lastChargedKey, with: write.firstKey) != write.firstKey else {
             return
@@ -121,14 +122,15 @@ struct CommandStepper {
         workLeft -= Work.ofLoadedBytes(try rows.length(of: write.firstKey) ?? 0)
     }
 
-    /// Continues a write of a transaction. A script has already seen the results of its writes, so a write is split into steps only if that
-    /// can't change its effect.
+    /// Continues one write of a transaction. The write is split into steps only if that can't change its effect, since a script's reply
+    /// already depends on the write's result.
     private mutating func proceed(inTransaction write: AnyWrite, _ interpreter: inout Interpreter, on rows: inout some Rows) throws
         -> Outcome?
     {
         guard write.mayAnswerManyElements else { return try proceed(write, &interpreter, on: &rows) }
         if command.rules >= .seventh, write.operation.hasSameEffectInSteps {
-            // The stepwise path estimates the answer's size differently. If it finds the answer too large, it has removed nothing.
+            // Running in steps estimates the answer's size differently. If it finds the answer too large, it has changed nothing, so the
+            // write can still be tried whole.
             let outcome = try proceed(write, &interpreter, on: &rows)
             if outcome != .failed(.answersTooLarge) {
                 workLeft -= outcome?.byteCount ?? 0

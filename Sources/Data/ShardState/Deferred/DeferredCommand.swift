@@ -39,10 +39,10 @@ struct DeferredCommand: Sendable {
         updateSharedProgress(to: next)
     }
 
-    /// The outcome for the client: `ending`, or for a shared entry the outcomes of its writes.
+    /// Returns the outcome for the client. That is `ending`, except that a `SharedWrites` entry returns the outcomes of its writes.
     func outcome(endingWith ending: Outcome) -> Outcome { sharedWrites == nil ? ending : .transaction(progress.outcomes) }
 
-    /// The database being flushed, if the command is running and a flush is all that it has left to do.
+    /// The database that the command is flushing. Nil unless the command has started, and a flush is its only remaining work.
     private var databaseOfFinalFlush: Database? {
         guard progress.lastStepSlot != 0 else { return nil }
         switch command.mutation {
@@ -58,8 +58,8 @@ struct DeferredCommand: Sendable {
         databaseOfFinalFlush.flatMap { database in Flush.lastRowID(in: progress.write).map { (database, $0) } }
     }
 
-    /// Makes a flush take effect immediately on the rows up to `lastID`, and releases its lock. Returns false unless the command is a flush
-    /// that held its lock.
+    /// Makes a running flush take effect immediately on the rows with ids up to `lastID`, and releases its lock. The rows are deleted
+    /// later. Returns false unless the command is a flush that still held its lock.
     mutating func unlockFlush(lastID: UInt64) -> Bool {
         guard let database = databaseOfFinalFlush, flushedRows == nil else { return false }
         Flush.setLastRowID(lastID, in: &progress.write)
@@ -74,11 +74,10 @@ struct DeferredCommand: Sendable {
     /// The key of a command that only adds elements.
     var keyOnlyAddedTo: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
 
-    /// Whether the command may create or delete keys between steps. Others create their key in the first or last step, and keep it.
+    /// Whether the command may create or delete keys in any step. A single-key write creates its key only in its first or last step.
     var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { readWriteSet.writesSeveralKeys } }
 }
 
-/// The progress of a command that runs in steps.
 struct CommandProgress: Hashable, Sendable {
     /// The log's time at the command's slot. All of its steps run at this time.
     var time: UInt64
@@ -111,7 +110,6 @@ extension CommandProgress: ByteForm {
     }
 }
 
-/// Identifies a command by its session and sequence number.
 package struct CommandID: CheaplyHashed, Comparable, Sendable {
     package let session: SessionID
     package let sequence: UInt64

@@ -18,11 +18,11 @@ package struct DeferredCommands: Sendable {
 
     private enum RecordType: UInt64 { case command, progress, outcome, shardWide }
 
-    /// The ids of the two records that belong to the whole shard (`shardWide`), and not to one command.
+    /// The ids of the two records of type `shardWide`, which hold state of the whole shard.
     private static let clockOffsetRecordID: UInt64 = 3
     private static let rateLimiterRecordID: UInt64 = 7
 
-    /// The maximum number of deferred commands. It is more than the gateways of eight nodes admit.
+    /// The maximum number of deferred commands. It exceeds the number that eight nodes together can have in flight.
     private static let countMax: Int = 49_152
     private static let bytesMax: Int = 256 << 20
 
@@ -39,7 +39,7 @@ package struct DeferredCommands: Sendable {
     var outcomes = DeferredOutcomes()
     /// Limits the work of long commands that arrive in a burst. Nil unless one arrived recently.
     var longCommandRateLimiter: LongCommandRateLimiter?
-    /// The shard's parts of cross-shard transactions. Commands wait for their locks as they do for running commands.
+    /// This shard's records of cross-shard transactions. Commands wait for those transactions' locks, as they wait for running commands.
     package internal(set) var parts = TransactionParts()
     /// The sum of all finished clock resets.
     package private(set) var clockOffset: ClockOffset = .zero
@@ -48,7 +48,7 @@ package struct DeferredCommands: Sendable {
 
     package var isIdle: Bool { running.isEmpty && waiting.isEmpty && parts.locks.isEmpty }
     package var needsStep: Bool { !running.isEmpty || mayStartWaiting && !waiting.isEmpty }
-    /// The slots of the commands that run or wait, and of the prepares that have no decision yet.
+    /// The slots of the running and waiting commands, and of the prepared transactions that await their decision.
     package var unfinishedSlots: [UInt64] {
         (running + waiting).map(\.slot) + parts.all.filter { $0.open.state == .prepared }.map(\.open.slot)
     }
@@ -56,7 +56,7 @@ package struct DeferredCommands: Sendable {
     package var firstSlot: UInt64? { (running + waiting.prefix(1)).map(\.slot).min() }
     var isFull: Bool { running.count + waiting.count >= Self.countMax || byteCount >= Self.bytesMax }
 
-    /// The writes that already failed in shared entries that are still waiting. An entry reports its refusals only when it finishes.
+    /// The refused writes of the waiting `SharedWrites` entries. Such an entry reports its refusals only once all its writes are done.
     package var unreportedRefusals: [(slot: UInt64, refusal: RefusedCommands)] {
         waiting.compactMap { next in
             RefusedCommands(of: next.command.mutation, next.outcome(endingWith: .failed(.deferred))).map { (next.slot, $0) }
@@ -68,12 +68,12 @@ package struct DeferredCommands: Sendable {
 
     // MARK: Flushes
 
-    /// The rows that running flushes have yet to delete. The owner of the rows must `hide` them before its first read.
+    /// The rows that running flushes have yet to delete. The table must `hide` these rows before it serves any read.
     package var flushedRows: FlushedRows {
         running.compactMap(\.flushedRows).reduce(into: FlushedRows()) { $0.add($1.database, through: $1.lastID) }
     }
 
-    /// Calls `unlockFlush` on each running command. Returns whether any flush held a lock.
+    /// Releases the locks of the running flushes (see `DeferredCommand.unlockFlush`). Returns whether any lock was released.
     mutating func unlockFlushes(lastID: UInt64) -> Bool {
         var hasUnlocked = false
         for index in running.indices where running[index].unlockFlush(lastID: lastID) { hasUnlocked = true }
@@ -83,11 +83,11 @@ package struct DeferredCommands: Sendable {
 
     // MARK: Clock resets
 
-    /// Whether a clock reset is running. It has shifted only some expiry times so far, and those may wrongly look expired.
+    /// Whether a clock reset is running. It shifts expiry times in steps, so the keys that it has shifted may wrongly look expired.
     package var isResettingClock: Bool { running.contains(where: \.isClockReset) }
     var hasClockReset: Bool { isResettingClock || waiting.contains(where: \.isClockReset) }
 
-    /// Records a finished reset. The commands that waited for it start at the new `time`.
+    /// Records a finished clock reset. The commands that waited for the reset will start at the new `time`.
     mutating func clockWasReset(by milliseconds: UInt64, to time: UInt64) {
         clockOffset = ClockOffset(milliseconds: clockOffset.milliseconds + milliseconds)
         locksWereReleased(at: time)
@@ -122,8 +122,8 @@ package struct DeferredCommands: Sendable {
         waitingKeys.overlaps(keys) || isPredecessorBlocked(of: command)
     }
 
-    /// Whether a transaction that holds the locks `held` must wait before it uses the additional keys `needed`. It overtakes ordered
-    /// commands that are waiting for it anyway. Otherwise a pipeline behind its lock could keep it from ever getting those keys.
+    /// Whether a transaction that holds the locks `held` must wait before it can use the additional keys `needed`. It need not wait for
+    /// `isOrdered` commands that its own locks block. Otherwise a pipeline queued behind its locks could starve it.
     func overlaps(_ needed: ReadWriteSet, holding held: ReadWriteSet) -> Bool {
         if parts.locks.overlaps(needed) || running.contains(where: { $0.readWriteSet.overlaps(needed) }) { return true }
         guard waitingKeys.overlaps(needed) else { return false }
@@ -135,8 +135,8 @@ package struct DeferredCommands: Sendable {
         return false
     }
 
-    /// Returns the keys of a shared entry that can't be written now, each with the reason: `deferred` to wait, or `undecided` to be
-    /// refused. If one write of an ordered entry waits for a transaction, all its writes wait.
+    /// Returns those keys of a `SharedWrites` entry that can't be written now. A key maps to `deferred` if its write must wait, or to
+    /// `undecided` if its write must be refused. With `isOrdered`, all writes wait if any of them waits for a transaction.
     func blockers(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
         var blockers: [Key: CommandFailure] = [:]
         for key in keys where use(key) {
@@ -154,7 +154,7 @@ package struct DeferredCommands: Sendable {
     package enum Wait: Sendable {
         /// Wait for all deferred commands that may change the read's answer.
         case writers
-        /// Only writers that have already started. The answer then does not correspond to any single slot.
+        /// Wait only for commands that have already started to write. The answer is then not a snapshot at any single slot.
         case runningWriters
     }
 
@@ -167,7 +167,7 @@ package struct DeferredCommands: Sendable {
             return (parts + [.modifiedSlots(keys: transaction.conditions.map(\.key))]).contains { lock($0, for: wait) }
         case .rows(let keys): return keys.contains(where: write)
         case .keySet: return true
-        // A split's scan never waits: it may copy any intermediate state, since it also follows the later changes.
+        // A scan of all databases belongs to a split, and never waits. It may see half-done work, since later changes are copied too.
         case .scan(_, _, _, _, in: nil): return false
         case .scan(_, _, _, _, let database?), .randomKey(_, let database): return mayChangeKeySet(of: database, wait)
         case .count: return mayChangeKeySet(of: .first, wait)
@@ -184,19 +184,20 @@ package struct DeferredCommands: Sendable {
     /// Whether a blocked query would wait for a transaction whose decision is overdue.
     package func hasStalledLock(_ query: Query) -> Bool { parts.hasStalledLock(ReadWriteSet(.query(query))) }
 
-    /// Whether a coordinator's read must be refused. Commands that wait for the coordinator's own locks do not block it.
+    /// Whether a transaction coordinator's read must be refused. Commands queued behind that transaction's own locks do not count.
     func lock(_ read: PartRead) -> Bool {
         guard !isIdle else { return false }
         guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlaps(read.readWriteSet) }
         return overlaps(read.readWriteSet.subtracting(held.locks), holding: held.locks)
     }
 
-    /// Whether a deferred command may change the database's set of keys. Cross-shard transactions are not checked here: the leader makes
-    /// such reads wait for those that are prepared when the read arrives (`AllKeysReads`).
+    /// Whether a deferred command may create or delete keys in the database. Cross-shard transactions are not checked here, since the
+    /// leader makes whole-database reads wait for the prepared ones (`AllKeysReads`).
     private func mayChangeKeySet(of database: Database?, _ wait: Wait) -> Bool {
         guard !running.isEmpty else { return false }
         if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.readWriteSet.writes(in: database) } }
-        // Ignore commands that only add to a key that is already growing. Otherwise a bulk load would block such reads until it ends.
+        // Ignore commands that only add elements to a key that a running command is adding to. Otherwise a bulk load would block
+        // whole-database reads until it ends.
         let growing = Set(running.compactMap(\.keyOnlyAddedTo))
         return [running, waiting].joined().contains {
             $0.readWriteSet.writes(in: database) && $0.keyOnlyAddedTo.map(growing.contains) != true
@@ -207,7 +208,7 @@ package struct DeferredCommands: Sendable {
 
     mutating func recordLongCommand(at stamp: UInt64) {
         if longCommandRateLimiter == nil { longCommandRateLimiter = LongCommandRateLimiter(windowStart: stamp) }
-        longCommandRateLimiter?.add()
+        longCommandRateLimiter?.recordLongCommand()
     }
 
     mutating func add(_ command: DeferredCommand) {
@@ -215,7 +216,7 @@ package struct DeferredCommands: Sendable {
         enqueue(command)
     }
 
-    /// Adds a command that may start at the next step, without waiting for another one to finish.
+    /// Adds a command that nothing blocks, so that the next step may start it.
     mutating func add(ready command: DeferredCommand) {
         add(command)
         mayStartWaiting = true
@@ -228,7 +229,8 @@ package struct DeferredCommands: Sendable {
         updateLockWaiters(command)
     }
 
-    /// Updates `lockWaiters`. A waiting lock request counts too: its transaction will get the keys before the commands behind it.
+    /// Adds the command to `lockWaiters` if a lock blocks it. A queued lock request is always added, since its transaction will lock the
+    /// keys before the commands behind it can run.
     private mutating func updateLockWaiters(_ command: DeferredCommand) {
         lockWaiters.addIfBlocked(command, isBlockedByLock: command.requestsLocks || parts.locks.overlaps(command.readWriteSet))
     }
@@ -240,7 +242,7 @@ package struct DeferredCommands: Sendable {
         return exchange(&waiting, with: [])
     }
 
-    /// Returns the transactions whose parts changed during the current entry, and recomputes which commands their locks block.
+    /// Returns the transactions whose records changed during the current entry. If there are any, it recomputes `lockWaiters`.
     mutating func takeChangedPartIDs() -> [TransactionID] {
         let touched = parts.takeChangedIDs()
         if !touched.isEmpty, !waiting.isEmpty { findLockWaiters() }
@@ -252,7 +254,7 @@ package struct DeferredCommands: Sendable {
         for command in waiting { updateLockWaiters(command) }
     }
 
-    /// Runs a step of the running command whose last step is the oldest. `runStep` returns whether the command finished.
+    /// Runs one step of the running command that has gone longest without a step. `runStep` returns whether the command finished.
     mutating func stepOldestRunning(_ runStep: (inout DeferredCommand) throws -> Bool) rethrows {
         let next = running.indices.min {
             (running[$0].progress.lastStepSlot, running[$0].slot) < (running[$1].progress.lastStepSlot, running[$1].slot)
@@ -263,9 +265,10 @@ package struct DeferredCommands: Sendable {
         mayStartWaiting = true
     }
 
-    /// Starts, in order, the waiting commands that overlap no earlier one. `runStep` returns whether the command finished, or nil if the
-    /// step's budget is used up. It also gets the commands that a stalled transaction blocks, so that it can refuse them. A shared entry
-    /// gets a turn, with its `blockers`, as soon as any of its writes can finish.
+    /// Starts, in log order, the waiting commands that conflict with no earlier command. `runStep` returns whether the command finished, or
+    /// nil if the step's budget is used up. It is also called:
+    /// - for a command that a stalled transaction blocks, so that it can refuse the command;
+    /// - for a `SharedWrites` entry, with its `blockers`, as soon as any of its writes can finish.
     mutating func startWaitingCommands(_ runStep: (inout DeferredCommand, inout TransactionParts, [Key: CommandFailure]) throws -> Bool?)
         rethrows
     {
@@ -294,14 +297,14 @@ package struct DeferredCommands: Sendable {
         return !(command.command.isOrdered && isBlockedByLocks(command.readWriteSet)) && !command.readWriteSet.writes.allSatisfy(use)
     }
 
-    /// Whether a stalled transaction blocks the command, so that it must be refused. That waits until its predecessor has finished: the
-    /// next command names only this one as its predecessor, and would overtake both.
+    /// Whether the command must be refused because a stalled transaction blocks it. False while its predecessor is blocked too. Each
+    /// command names only its direct predecessor, so refusing this one early would let its successor overtake that predecessor.
     private func isStalled(_ command: DeferredCommand) -> Bool {
         command.command.session != .none && parts.hasStalledLock(command.readWriteSet) && !isPredecessorBlocked(of: command.command)
     }
 
-    /// Removes and returns the waiting lock and prepare requests that use a key in `range`. Does nothing while a long command runs in the
-    /// range, since that would free no key.
+    /// Removes and returns the waiting lock and prepare requests that use a key in `range`. Returns none while a long command is running in
+    /// the range, since the range would stay in use anyway.
     mutating func takeLockRequests(in range: KeyBounds) -> [DeferredCommand] {
         guard !running.contains(where: { $0.readWriteSet.uses(range) }) else { return [] }
         var taken: [DeferredCommand] = []
@@ -322,9 +325,9 @@ package struct DeferredCommands: Sendable {
         waiting.map(\.command).filter { $0.mutation.isFromClient && $0.session != .none }.map(\.id)
     }
 
-    /// Removes and returns those of `ids` that wait only for transactions. Commands behind a running long command stay, since it makes
-    /// progress. So does a shared entry that removes a hash's expired fields step by step, but that can be detected only for ordered
-    /// entries.
+    /// Removes and returns those commands of `ids` that wait only for transactions. Commands that are making progress stay: those behind a
+    /// running long command, and a `SharedWrites` entry that is removing a hash's expired fields step by step. The latter case can be
+    /// detected only if the entry `isOrdered`.
     mutating func cancel(_ ids: Set<CommandID>) -> [DeferredCommand] {
         var cancelled: [DeferredCommand] = []
         var behindRunning = running.reduce(into: ReadWriteSet()) { $0.formUnion($1.readWriteSet) }
@@ -355,8 +358,8 @@ package struct DeferredCommands: Sendable {
         return cancelled
     }
 
-    /// Call this when a transaction releases locks. It may have overtaken waiting commands, so they must not see an earlier time than it
-    /// did.
+    /// Call this when a transaction releases its locks. It moves the waiting commands to `time`: the transaction may have overtaken them,
+    /// and time must not appear to run backwards.
     mutating func locksWereReleased(at time: UInt64) {
         for index in waiting.indices { waiting[index].progress.time = time }
         mayStartWaiting = true

@@ -2,8 +2,8 @@ import DecreeCommands
 import DecreeHashing
 import DecreeRows
 
-/// The outcomes of recently finished deferred commands, for nodes that missed them. A session records only that the command was deferred,
-/// so that later commands need not wait.
+/// The outcomes of recently finished deferred commands, for nodes that missed them. Sessions do not have these outcomes: a session records
+/// only that a command was deferred, so that later commands need not wait.
 struct DeferredOutcomes: Sendable {
     struct StoredOutcome: Sendable {
         let slot: UInt64
@@ -17,7 +17,7 @@ struct DeferredOutcomes: Sendable {
 
     private static let countMax: Int = 4096
     private static let bytesMax: Int = 8 << 20
-    /// How long an outcome is kept. A node polls once a second.
+    /// How long an outcome is kept. That is ample, since a node that awaits an outcome polls for it once a second.
     private static let retentionMilliseconds: UInt64 = 60_000
 
     /// The outcomes, sorted by stamp, and then by slot.

@@ -1,7 +1,8 @@
 import DecreeCommands
 package import DecreeRows
 
-/// The keys on which a read may conflict with an entry that is not applied yet (docs/internals/distance.md, "Reads below the horizon").
+/// The keys that a read uses, or that an unapplied entry may change. It shows whether the read must wait for the entry
+/// (docs/internals/distance.md, "Reads below the horizon").
 package enum KeyScope: Sendable {
     case keys(KeySet)
     case everything
@@ -13,7 +14,7 @@ package enum KeyScope: Sendable {
             self = mutation.isFlush ? .everything : .keys(ReadWriteSet(.mutation(mutation)).writes)
         // Include the keys that are only read: a prepare locks such a key exclusively if it has a TTL.
         case .twoPhase(let step): self.init(usedBy: step.readWriteSet)
-        // A step or cancel acts only on commands whose keys are already locked in the table, or named by an earlier entry.
+        // These affect only deferred commands, whose keys are already locked in the table or covered by an earlier entry's scope.
         case .step, .cancel: self = .keys([])
         case .openSession, .keepSession, .compareTables, .compareRows: self = .keys([])
         case .procedure, .changeLibraries, .transfer, .resetClock: self = .everything
@@ -38,14 +39,14 @@ package enum KeyScope: Sendable {
 extension Query {
     fileprivate var namesItsKeys: Bool {
         switch self {
-        // A script checks each undeclared key when it reads it.
+        // A script counts as naming its keys, since each undeclared key is checked when the script reads it.
         case .get, .read, .modifiedSlots, .script: true
         case .transaction(let transaction):
             transaction.commands.allSatisfy { if case .query(let part) = $0 { part.namesItsKeys } else { false } }
         case .part(let read):
             read.transaction.commands.allSatisfy { command in
                 guard case .query(let part) = command else { return false }
-                // A coordinator names the key of each collection that it reads.
+                // `elements` has only a collection's id, but the coordinator also names that collection's key in the same read.
                 return if case .elements = part { true } else { part.namesItsKeys }
             }
         default: false

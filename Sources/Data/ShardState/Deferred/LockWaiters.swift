@@ -1,10 +1,10 @@
 import DecreeRows
 
-/// The waiting commands that a cross-shard transaction blocks, directly or through earlier commands
-/// (docs/internals/waiting.md, "Order behind a lock").
+/// The waiting commands that a cross-shard transaction blocks, directly or through earlier commands (docs/internals/waiting.md, "Order
+/// behind a lock").
 ///
-/// Such a transaction may still read more keys, so these commands take effect after it, and not at their own slots. Later commands of the
-/// same connections must wait too. Otherwise the transaction could see their effects without those of the earlier ones.
+/// These commands take effect after the transaction, and not at their own slots. Later commands of the same connections must wait too. The
+/// transaction may still read more keys, and could otherwise see a connection's later write without its earlier one.
 struct LockWaiters: Sendable {
     private var ids: Set<CommandID> = []
     private var readWriteSet = ReadWriteSet()

@@ -1,14 +1,14 @@
 import DecreeRows
 
-/// Counts the commands that recently used up their work limit at their own slots (docs/internals/long-commands.md). Hundreds of them can
-/// enter the log before the first is applied. If each got its full limit, the commands behind them would wait for seconds.
+/// Counts the recent long commands: those that used up their work limit when their entry was applied (docs/internals/long-commands.md).
+/// Hundreds can enter the log together. If each got its full limit, the commands behind them would wait for seconds.
 ///
-/// It is replicated state, and its numbers are part of the log's format.
+/// This is replicated state, and its constants are part of the log's format.
 struct LongCommandRateLimiter: Sendable {
     private static let windowMilliseconds: UInt64 = 250
-    /// After this many long commands in one window, further ones get a lower limit.
+    /// How many long commands in one time window get their full work limit. Further ones get a reduced limit.
     private static let fullAttemptsMax: UInt8 = 3
-    /// The lower limit grows with the command's size, so that a command whose work is proportional to its arguments still counts as short.
+    /// The base of the reduced limit. That limit grows with the command's size, so work that is proportional to the arguments still fits.
     private static let baseByteAllowance: Int = 128
     private static let byteCountOfFullLimit: Int = 12_000
 
@@ -18,10 +18,10 @@ struct LongCommandRateLimiter: Sendable {
 
     init(windowStart: UInt64) { self.windowStart = windowStart }
 
-    /// Whether the window is over. An earlier stamp ends it too, since a new leader's stamps may be earlier than the previous ones.
+    /// Whether the time window is over. A stamp before its start ends it too, since a new leader's clock may be behind the old leader's.
     func hasEnded(at stamp: UInt64) -> Bool { stamp &- windowStart >= Self.windowMilliseconds }
 
-    mutating func add() { count = min(count + 1, Self.fullAttemptsMax) }
+    mutating func recordLongCommand() { count = min(count + 1, Self.fullAttemptsMax) }
 
     func workLimit(of command: SessionCommand, usual: Int) -> Int {
         guard count == Self.fullAttemptsMax else { return usual }

@@ -9,7 +9,8 @@ package struct ReadWriteSet: Hashable, Sendable {
     private var databases = Databases()
     /// One bit for each database in which any key may be read or written.
     private var wholeDatabases = Databases()
-    /// One bit for each database whose flushed rows are being deleted. Only whole-database reads conflict with that. Locks never set these.
+    /// One bit for each database whose flushed rows are still being deleted. The deletion conflicts only with reads of the whole database.
+    /// A transaction's locks never set these bits.
     private var flushedDatabases: UInt32 = 0
 
     private struct Databases: Hashable {
@@ -23,8 +24,9 @@ package struct ReadWriteSet: Hashable, Sendable {
     }
 
     private static let allDatabases: UInt32 = .max
-    /// A pseudo-database bit for collections that have no key yet. `RESTORE` builds one without reading a key. Without this bit, a flush
-    /// could find all other databases empty, and delete all elements, including that collection's.
+    /// The bit of an extra, imaginary database that stands for collections without a key, such as the one that `RESTORE` is building. It
+    /// makes a flush conflict with such a command. Otherwise the flush could find all other databases empty, and delete all elements,
+    /// including those of the unfinished collection.
     private static let draftCollectionsBit: UInt32 = 1 << UInt32(Database.count)
 
     package init() {}
@@ -90,7 +92,7 @@ package struct ReadWriteSet: Hashable, Sendable {
         flushedDatabases |= other.flushedDatabases
     }
 
-    /// Returns what a transaction that holds the locks `held` still has to lock.
+    /// Returns the part of this set that the locks `held` do not cover yet.
     func subtracting(_ held: ReadWriteSet) -> ReadWriteSet {
         var rest = ReadWriteSet()
         for key in reads where !held.uses(key) { rest.read(key) }

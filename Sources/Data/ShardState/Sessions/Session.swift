@@ -6,7 +6,7 @@ package struct Session: Hashable, Sendable {
     package let id: SessionID
     /// How long the session may stay idle, in milliseconds of the log's stamps. 0 once the session is closed.
     package private(set) var timeToLive: UInt64
-    /// The stamp of the session's latest command or, once the session is closed, of its expiry. It never decreases.
+    /// The stamp of the session's latest command. For a closed session, the stamp at which it would have expired. It never decreases.
     package private(set) var lastStamp: UInt64
     package private(set) var kept: SessionOutcomeCache
 
@@ -42,7 +42,7 @@ package struct Session: Hashable, Sendable {
         if kept.hasForgotten(sequence) { return .failed(.alreadyAnswered) }
         if let outcome = kept[sequence] { return outcome }
         if kept.isUnapplied(previous) { return .failed(.outOfOrder) }
-        // Always accept the lowest unanswered command. Later ones may have overtaken it, and their outcomes are kept until it is answered.
+        // The size limit exempts the lowest unanswered command, since the outcomes of later ones can't be dropped until it is answered.
         let isTooFarAhead = sequence > kept.base && sequence - kept.base >= UInt64(Sessions.outcomesMax)
         if isTooFarAhead || kept.byteCount >= Sessions.outcomeBytesMax && sequence > kept.lowestUnanswered {
             return .failed(.sessionFull)

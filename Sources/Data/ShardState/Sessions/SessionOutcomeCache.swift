@@ -11,14 +11,13 @@ package struct SessionOutcomeCache: Sendable {
         var outcome: Outcome?
     }
 
-    /// The client has its answers to all sequences below this one, except for the overtaken ones.
+    /// The client has its answers to all sequence numbers below this one, except for those in `overtaken`.
     package private(set) var base: UInt64
-    /// The unanswered sequences below `base`, ascending.
+    /// The commands below `base` that still await their answers, in ascending order. Many later commands have overtaken them.
     private var overtaken: [OvertakenCommand] = []
     /// The outcome of sequence `base + i` is at index `firstUsedCellIndex + i`. The cells before `firstUsedCellIndex` are unused.
     private var cells: [Outcome?] = []
     private var firstUsedCellIndex = 0
-    /// The sum of the outcomes' `byteCount`.
     package private(set) var byteCount = 0
 
     /// Unused cells are removed when there are more of them than this, and more than cells in use.
@@ -26,10 +25,10 @@ package struct SessionOutcomeCache: Sendable {
 
     package init(base: UInt64) { self.base = base }
 
-    /// The number of cells from `base` on. The last of them always has an outcome.
+    /// The number of cells in use, starting at `base`. The last of them always has an outcome.
     package var width: Int { cells.count - firstUsedCellIndex }
 
-    /// Nil for a sequence without an outcome.
+    /// The stored outcome of the command with this sequence number, if there is one.
     package subscript(_ sequence: UInt64) -> Outcome? {
         guard sequence >= base else { return indexOfOvertaken(sequence).flatMap { overtaken[$0].outcome } }
         return sequence - base < UInt64(width) ? cells[firstUsedCellIndex + Int(sequence - base)] : nil
@@ -50,7 +49,7 @@ package struct SessionOutcomeCache: Sendable {
         return index < overtaken.count && overtaken[index].sequence == sequence ? index : nil
     }
 
-    /// Stores an outcome. Requires that the session `isUnapplied` this sequence. The caller must limit its distance from `base`.
+    /// Stores an outcome. `isUnapplied(sequence)` must be true, and the caller must limit how far `sequence` is ahead of `base`.
     package mutating func keep(_ outcome: Outcome, for sequence: UInt64) {
         precondition(self[sequence] == nil, "a sequence keeps one outcome")
         byteCount += outcome.byteCount

@@ -5,7 +5,7 @@ package struct SessionRecord: Hashable, Sendable {
     package let timeToLive: UInt64
     /// The stamp of the session's latest command.
     package let lastStamp: UInt64
-    /// The session keeps no outcome below this sequence.
+    /// The client has its answers to the sequence numbers below this one, so the session no longer keeps their outcomes.
     package let answeredBelow: UInt64
     /// The kept outcomes, in the form that `SessionOutcomeCache.swift` describes.
     package let results: [UInt8]

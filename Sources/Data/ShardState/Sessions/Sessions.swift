@@ -7,7 +7,7 @@ package import DecreeRows
 /// is applied. The second one is answered with the kept outcome (Ongaro's thesis, §6.3). A command is refused if its session may have
 /// forgotten it, so it is never applied twice.
 package struct Sessions: Sendable {
-    /// The largest distance between a sequence and its session's `SessionOutcomeCache.base`.
+    /// How far a command's sequence number may be ahead of its session's `SessionOutcomeCache.base`.
     package static let outcomesMax = 8192
     /// The limit on one session's kept outcomes. At the limit, the session refuses new commands. The last outcome may exceed it.
     package static let outcomeBytesMax = 16 << 20
@@ -15,28 +15,28 @@ package struct Sessions: Sendable {
     package static let sessionsMax = 1024
     /// The maximum number of remembered sessions, open or closed.
     package static let rememberedSessionsMax = 16 * sessionsMax
-    /// Size limits for keeping the outcomes of pipelined reads: per outcome, and per session. They must leave space for the outcomes of
-    /// writes.
+    /// Size limits for the cached outcomes of pipelined reads: for each outcome, and for all those of a session. They must leave space for
+    /// the outcomes of writes.
     private static let keptReadBytesMax: (each: Int, all: Int) = (256 << 10, outcomeBytesMax / 4)
 
     /// The sessions, sorted by id.
     private var entries: [Entry] = []
     /// Sessions that are no longer open, and that `takeChanges` has not returned yet. Ascending.
-    private var removed: [SessionID] = []
+    private var removedIDs: [SessionID] = []
     /// The index of the most recently used session. The next command usually belongs to the same one.
     private var lastUsedIndex = 0
 
     private struct Entry: Sendable {
         var session: Session
-        /// The session has changed since the last `takeChanges`.
+        /// Whether the session has changed since the last `takeChanges`.
         var isChanged: Bool
     }
 
     /// What has to be done with a command.
     package enum Admission: Hashable, Sendable {
-        /// Do not apply it: this is its outcome.
+        /// The command must not be applied, and gets this outcome.
         case knownOutcome(Outcome)
-        /// Apply it, and keep its outcome in the session at this index.
+        /// The command must be applied, and its outcome stored in the session at `index`.
         case needsApplying(index: Int)
     }
 
@@ -49,7 +49,7 @@ package struct Sessions: Sendable {
     /// The sessions as the table stores them, sorted by id.
     package var records: [SessionRecord] { entries.map(\.session.record) }
 
-    /// Returns the session, or nil if it is not open. An expired session stays open until another one opens.
+    /// Returns the session, or nil if it is not open. Expired sessions are removed only when another session opens.
     package func session(_ id: SessionID) -> Session? {
         let index = firstIndex(notBelow: id)
         guard index < entries.count, entries[index].session.id == id, !entries[index].session.isClosed else { return nil }
@@ -78,16 +78,16 @@ package struct Sessions: Sendable {
     /// Stores a command's outcome. Must directly follow an `admit` that returned `needsApplying`.
     package mutating func keep(_ outcome: Outcome, of command: SessionCommand, at index: Int) {
         precondition(entries[index].session.id == command.session, "an outcome is kept in its own session")
-        // Keep no outcome for a script whose preconditions failed, a command that `DeferredCommands` has no capacity for, or a transaction
-        // that the leader must run. The retry reuses the sequence, and later commands wait for it.
+        // Store no outcome for a command that will be retried under the same sequence number, so that later commands wait for the retry.
+        // That is a script whose preconditions failed, a command that `DeferredCommands` can't hold, or a transaction for the leader.
         if case .failed(let failure) = outcome, failure == .outOfOrder || failure == .takesLong { return }
-        var kept = outcome
+        var stored = outcome
         if command.isPipelinedRead {
             let remaining = min(Self.keptReadBytesMax.each, Self.keptReadBytesMax.all - entries[index].session.kept.byteCount)
-            // Keep an error in place of an oversized answer. A retry must not read again, since later writes may have been applied by then.
-            if outcome.byteCount > remaining { kept = .failed(.alreadyAnswered) }
+            // Store an error instead of an oversized answer. Storing nothing would let a retry read again, and see later writes.
+            if outcome.byteCount > remaining { stored = .failed(.alreadyAnswered) }
         }
-        entries[index].session.keep(kept, for: command.sequence)
+        entries[index].session.keep(stored, for: command.sequence)
     }
 
     /// The changes since the last call. The caller writes them in the same transaction as the rows.
@@ -97,8 +97,8 @@ package struct Sessions: Sendable {
             changed.append(entries[index].session.record)
             entries[index].isChanged = false
         }
-        defer { removed = [] }
-        return SessionChanges(changed: changed, removed: removed)
+        defer { removedIDs = [] }
+        return SessionChanges(changed: changed, removed: removedIDs)
     }
 
     /// Restores the sessions from the table's records, which may be in any order.
@@ -126,7 +126,7 @@ package struct Sessions: Sendable {
         }
         let session = Session(id: command.session, timeToLive: timeToLive, stamp: stamp, answeredBelow: command.answeredBelow)
         entries.insert(Entry(session: session, isChanged: true), at: firstIndex(notBelow: session.id))
-        removed.removeAll { $0 == session.id }
+        removedIDs.removeAll { $0 == session.id }
         return .done
     }
 
@@ -134,9 +134,9 @@ package struct Sessions: Sendable {
         !entries[index].session.isClosed && !entries[index].session.isExpired(at: stamp)
     }
 
-    /// Closes the least recently used session of the node that has the most. The log does not say which processes still run, but this
-    /// session probably belongs to a dead one: the node has more sessions than one process opens, and a dead process last used its sessions
-    /// before the current one started. A wrong guess is safe: the node recovers as after an expiry.
+    /// Closes the least recently used session of the node with the most sessions. That session probably belongs to a process that has
+    /// exited: the node has more sessions than one process opens, and those of its earlier processes were used longest ago. The log can't
+    /// confirm this, but a wrong guess is safe, since the node recovers as it does from an expired session.
     private mutating func evictSession() {
         let open = entries.indices.filter { !entries[$0].session.isClosed }
         var countByNode: [UInt16: Int] = [:]
@@ -151,7 +151,7 @@ package struct Sessions: Sendable {
 
     private mutating func removeExpired(at stamp: UInt64) {
         let expired = entries.lazy.map(\.session).filter { $0.isExpired(at: stamp) }.map(\.id)
-        removed = (removed + expired).sorted()
+        removedIDs = (removedIDs + expired).sorted()
         entries.removeAll { $0.session.isExpired(at: stamp) }
     }
 
@@ -166,7 +166,7 @@ package struct Sessions: Sendable {
     private func firstIndex(notBelow id: SessionID) -> Int { entries.partitioningIndex { $0.session.id >= id } }
 }
 
-/// Two values are equal if the same sessions are open and keep the same outcomes, whatever `takeChanges` has returned.
+/// Equality compares the open sessions and their outcomes. It ignores which changes `takeChanges` has already returned.
 extension Sessions: Hashable {
     package static func == (left: Sessions, right: Sessions) -> Bool {
         left.entries.elementsEqual(right.entries) { $0.session == $1.session }

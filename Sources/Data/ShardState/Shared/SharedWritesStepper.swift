@@ -1,8 +1,8 @@
 import DecreeCommands
 import DecreeRows
 
-/// Runs one turn of a shared entry: at its own slot, or later when some of its keys become free. A write whose key is free runs now, even
-/// if other writes of the entry wait.
+/// Makes one pass over the writes of a `SharedWrites` entry: first at the entry's own slot, and again whenever blocked keys become free. A
+/// write whose key is free runs immediately, even if other writes of the entry have to wait.
 struct SharedWritesStepper {
     /// If a hash has more expired fields than this, removing them may take several steps.
     private static let expiredFieldsMax = 32
@@ -10,7 +10,7 @@ struct SharedWritesStepper {
     private let shared: SharedWrites
     private let command: SessionCommand
     private let slot: UInt64
-    /// Has one outcome for each write, which is `deferred` while the write waits.
+    /// The entry's progress. It holds one outcome for each write, which is `deferred` while that write waits.
     private(set) var progress: CommandProgress
     private(set) var workLeft: Int
 
@@ -24,7 +24,7 @@ struct SharedWritesStepper {
         self.workLeft = workLeft
     }
 
-    /// Runs the writes that can run, and returns whether all writes now have outcomes. `locks` comes from `DeferredCommands.blockers`.
+    /// Runs the writes that are not blocked, and returns whether all writes are now done. `locks` comes from `DeferredCommands.blockers`.
     mutating func proceed<Base: Rows>(
         despite locks: [Key: CommandFailure], _ interpreter: inout Interpreter, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
@@ -58,8 +58,8 @@ struct SharedWritesStepper {
         return !blockers.values.contains(.deferred)
     }
 
-    /// Charges for setting a TTL, which loads the key's whole string into the table's batch. A batch can end only between entries. Returns
-    /// false if the write must wait for another turn.
+    /// Deducts the cost of setting a TTL from `workLeft`. That loads the key's whole string into the table's batch, which can't be
+    /// committed in the middle of an entry. Returns false if the budget is used up, and the write must wait for the next pass.
     private mutating func chargeForTTLRewrite(by write: AnyWrite, in rows: some ReadableRows) throws -> Bool {
         guard write.operation is Expire, try rows.state(of: write.firstKey)?.kind == nil else { return true }
         let work = Work.ofBytes(try rows.length(of: write.firstKey) ?? 0)
@@ -68,7 +68,7 @@ struct SharedWritesStepper {
         return true
     }
 
-    /// Removes expired fields of the hash that the write changes, until few are left. Returns false if that needs another turn.
+    /// Removes expired fields of the hash that the write changes, until few are left. Returns false if that needs another pass.
     private mutating func drainExpiredFields<Base: Rows>(
         for write: AnyWrite, in rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Bool {

@@ -1,7 +1,7 @@
 package import DecreeRows
 
 extension KeyTransfer {
-    /// Counts the rows of the moving keys, which are mixed with the shard's own rows (docs/internals/moving-keys.md, "Counting keys").
+    /// The row counts of a transfer's keys, whose rows share a table with the shard's own (docs/internals/moving-keys.md, "Counting keys").
     package struct Copy: Hashable, Sendable {
         /// What is counted in each database. The order is part of the disk format.
         enum Column: Int, CaseIterable {
@@ -22,7 +22,7 @@ extension KeyTransfer {
 
         package init() {}
 
-        /// Whether `sizes` has all columns. Only then does it stay correct across flushes and attempts.
+        /// Whether `sizes` has every `Column`. Only then do the counts stay correct across flushes and new attempts.
         var isComplete: Bool { sizes.count == Self.fullSizesLength }
 
         func size(_ column: Column, in database: Database) -> UInt64 { sizes.dropFirst(Self.index(of: column, in: database)).first ?? 0 }
@@ -30,9 +30,9 @@ extension KeyTransfer {
         /// Updates `lastCountedRowID`. Call this whenever rows were added to `sizes`.
         mutating func updateLastRowID(of rows: some ReadableRows) { if isComplete { lastCountedRowID = rows.largestID } }
 
-        /// Whether the database was flushed since `lastCountedRowID`. Only a flush deletes counted rows without updating `sizes`. It leaves no older
-        /// row in its database, and ids are never reused. This reads only the rows after `lastCountedRowID`: database 0 has no index, so finding its
-        /// oldest row could scan all others.
+        /// Whether the database was flushed after the rows were counted, which makes `sizes` stale. Row ids are never reused, so after a
+        /// flush all of the database's rows have ids above `lastCountedRowID`. This counts those newer rows instead of looking for an older
+        /// row: database 0 has no index, so that search could scan the rows of all other databases.
         func isFlushed(in database: Database, of rows: some ReadableRows) throws -> Bool {
             let rowCount = rows.size(of: database)
             guard rowCount > 0 else { return true }

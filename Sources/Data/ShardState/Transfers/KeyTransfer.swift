@@ -15,7 +15,7 @@ package struct KeyTransfer: Hashable, Sendable {
 
     /// How far a transfer has come. The raw values are part of the disk format.
     package enum Stage: UInt8, Hashable, Sendable {
-        /// The keys stay where they are: an operator cancelled a split for good, or a flush invalidated one attempt of a merge.
+        /// The transfer is cancelled: an operator cancelled a split permanently, or a flush invalidated one attempt of a merge.
         case calledOff = 0
         /// The keys are being copied, and the source shard still serves them.
         case copying = 1
@@ -29,11 +29,11 @@ package struct KeyTransfer: Hashable, Sendable {
 
     package let link: Link
     package let keys: KeyBounds
-    /// The number of the attempt to copy the keys. It always increases: it is the slot at which the source began the attempt, unless the
-    /// previous number was higher.
+    /// The number of the current attempt to copy the keys. It is the source's slot at which the attempt began, raised if necessary to
+    /// exceed the previous number.
     package internal(set) var attempt: UInt64
     package internal(set) var stage: Stage
-    /// For incoming keys, how many slots the source shard had used. See `KeyTransfers.modifiedSlot`.
+    /// For an incoming transfer, the source shard's slot count at the handover. It offsets `WATCH` versions (`KeyTransfers.modifiedSlot`).
     package internal(set) var sourceSlotCount: UInt64
     /// The counts of the moving rows. Empty for a split below feature level 8.
     package internal(set) var copy: Copy
@@ -55,7 +55,7 @@ package struct KeyTransfer: Hashable, Sendable {
         }
     }
 
-    /// Whether this only records the range that the shard started with or waits for. No keys were copied.
+    /// Whether this is not a real transfer, but only records the key range that the shard started with or is waiting for.
     package var isInitialRange: Bool { attempt == 0 }
 
     /// This shard has begun to serve the keys.

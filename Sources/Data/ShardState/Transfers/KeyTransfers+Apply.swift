@@ -4,21 +4,21 @@ import DecreeRows
 extension KeyTransfers {
     private typealias Copy = KeyTransfer.Copy
 
-    /// Applies `command` to the transfers and to `rows`. `StateMachine` applies a `.libraries` command of the current attempt itself, so
-    /// only an outdated one arrives here.
+    /// Applies `command` to the transfers and to `rows`. A `.libraries` command gets here only if its attempt is outdated, since
+    /// `StateMachine` applies the others.
     mutating func perform(_ command: TransferCommand, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
         let link = command.link
         let step = command.step
         switch step {
         case .claim(let keys, let isAwaited):
-            // A split empties the shard that awaits its keys, so a shard that has rows must not start awaiting keys.
+            // Only an empty shard may start to await keys, since the split that brings them first deletes all of the shard's rows.
             let mayClaim = isAwaited ? incoming == nil && rows.count == 0 : incoming?.isInitialRange ?? true
             if mayClaim { self[.first] = KeyTransfer(.first, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
             return .done
         case .restoreRanges(let transfers):
             if all.isEmpty, rows.count == 0 { self = transfers }
             return .done
-        case .begin(_, let keys): return begin(link, keys, slot: slot)
+        case .begin(_, let keys): return beginAttempt(link, keys, slot: slot)
         case .callOff:
             guard self[link]?.hasLeft != true else { return .integer(Int64(self[link]?.stage.rawValue ?? 0)) }
             self[link] = KeyTransfer(link, keys: self[link]?.keys ?? KeyBounds(lower: [], upper: []), attempt: slot, stage: .calledOff)
@@ -33,7 +33,7 @@ extension KeyTransfers {
             return .integers([Int64(clamping: rows.time), Int64(clamping: slot &+ sourceSlotCount)])
         case .remove(_, let after, let sizes): return try removeMovedRows(of: link, after: after, sizes: sizes, from: &rows)
         case .prepare(let attempt, let keys, let keepsSizes) where link != .first:
-            return try prepare(merge: link, attempt, keys, keepsSizes: keepsSizes, rows)
+            return try prepareMerge(link, attempt, keys, keepsSizes: keepsSizes, rows)
         case .prepare(let attempt, let keys, _):
             if let incoming {
                 if incoming.stage >= .handedOver { return .integer(1) }
@@ -57,7 +57,7 @@ extension KeyTransfers {
             let sizes = link == .first ? nil : Copy.sizes(of: rows)
             if ignoresExpiry { rows.clearTime() }
             defer { rows.advance(to: time) }
-            for part in parts { guard try Self.put(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
+            for part in parts { guard try Self.writeTransferredRow(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
             if let sizes, let copied = self[link]?.copy.sizes {
                 self[link]?.copy.sizes = zip(copied, zip(Copy.sizes(of: rows), sizes)).map { $0 &+ $1.0 &- $1.1 }
                 self[link]?.copy.updateLastRowID(of: rows)
@@ -74,13 +74,13 @@ extension KeyTransfers {
         }
     }
 
-    private mutating func begin(_ link: KeyTransfer.Link, _ keys: KeyBounds, slot: UInt64) -> Outcome {
+    private mutating func beginAttempt(_ link: KeyTransfer.Link, _ keys: KeyBounds, slot: UInt64) -> Outcome {
         let existing = self[link]
         let stage = existing?.stage ?? .copying
         // A shard may give away only keys that it has received. To merge into another shard, it must know its own range.
         let knowsKeys: Bool = if case .mergeInto = link { incoming != nil } else { true }
         guard stage != .copying || knowsKeys && hasReceived(keys) else { return .failed(.keysElsewhere) }
-        // Continue from the attempt number that `restoreRanges` recorded, which is above any that a lost group used.
+        // Exceed the recorded attempt number too: `restoreRanges` sets it above any number that the shard's lost group used.
         let attempt = max(slot, (existing?.attempt ?? 0) &+ 1)
         self[link] = KeyTransfer(
             link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: attempt, stage: stage,
@@ -103,14 +103,14 @@ extension KeyTransfers {
         return .integer(Int64(clamping: next))
     }
 
-    private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, keepsSizes: Bool, _ rows: some Rows)
+    private mutating func prepareMerge(_ link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, keepsSizes: Bool, _ rows: some Rows)
         throws -> Outcome
     {
         let existing = self[link]
         if existing?.hasArrived == true { return .integer(1) }
         guard attempt > existing?.attempt ?? 0 else { return .failed(.transferOutdated) }
-        // Refuse while a split could still empty this shard. The merged range must also be adjacent, since a command with a pattern names
-        // only the two ends of its range.
+        // Refuse until this shard has its initial keys, since a split could still empty it. Also refuse a range that is not adjacent, since
+        // a command with a key pattern is checked only at the two ends of the pattern's range.
         let lowest = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
         guard incoming?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
         var copy = Copy()
@@ -140,7 +140,7 @@ extension KeyTransfers {
     }
 
     /// Writes one transferred row. Returns false if the shard lacks the collection to which it belongs.
-    private static func put(_ part: TransferredRow, slot: UInt64, on rows: inout some Rows) throws -> Bool {
+    private static func writeTransferredRow(_ part: TransferredRow, slot: UInt64, on rows: inout some Rows) throws -> Bool {
         switch part {
         case .removed(let key): _ = try rows.remove(key)
         case .string(let key, let value, let expiresAt, let former):

@@ -25,12 +25,12 @@ package struct KeyTransfers: Hashable, Sendable {
     /// Whether the shard's initial keys are still coming from another shard.
     var isAwaitingInitialKeys: Bool { incoming.map { $0.stage < .handedOver } ?? false }
 
-    /// Whether this attempt may still write into the shard.
+    /// Whether `attempt` is the transfer's current attempt and is still copying, so that it may write rows into this shard.
     func isCopying(_ attempt: UInt64, _ link: KeyTransfer.Link = .first) -> Bool {
         self[link]?.attempt == attempt && self[link]?.stage == .copying
     }
 
-    /// The shard's initial range. Nil below feature level 3, unless a split brought keys here.
+    /// The transfer that records the shard's initial key range. Below feature level 3 it exists only if a split brought keys here.
     package var incoming: KeyTransfer? { all.first.flatMap { $0.link == .first ? $0 : nil } }
 
     /// The merge that moves all of this shard's remaining keys to another shard, if there is one.
@@ -72,18 +72,19 @@ package struct KeyTransfers: Hashable, Sendable {
         all.filter(\.hasLeft).reduce(receivedRanges) { ranges, transfer in ranges.flatMap { $0.subtracting(transfer.keys) } }
     }
 
-    /// Whether a scan of this shard returns the key. A scan reaches the receiving shard later, which returns the key once it serves it.
+    /// Whether a scan of this shard returns the key. A moving key is returned here until the receiving shard serves it. A scan of the
+    /// cluster visits the receiving shard later, and finds the key there.
     func isVisibleInScan(_ key: [UInt8]) -> Bool {
         hasReceived(key) && !all.contains { $0.hasLeft && $0.stage >= .handedOver && $0.keys.contains(key) }
     }
 
-    /// Returns one count of the database, such as its number of keys, for only the keys that the shard serves.
+    /// Returns one of the database's counts, such as its number of keys. Rows of keys that the shard does not serve are left out.
     func size(_ column: KeyTransfer.Copy.Column, in database: Database, of rows: some ReadableRows) throws -> Int64 {
         guard !isAwaitingInitialKeys, merge?.stage ?? .copying < .handedOver else { return 0 }
         var size = KeyTransfer.Copy.size(column, in: database, of: rows)
         for transfer in all where !transfer.hasArrived && transfer.copy.size(column, in: database) > 0 {
             let copy = transfer.copy
-            // The rows of a merge that is still copying surely exist, since a flush would have cancelled the merge.
+            // Subtract only rows that still exist. Those of a merge that is still copying do, since a flush would have cancelled the merge.
             let hasRows = try transfer.stage == .copying || copy.isComplete && !copy.isFlushed(in: database, of: rows)
             if hasRows { size -= min(size, copy.size(column, in: database)) }
         }
@@ -111,7 +112,7 @@ package struct KeyTransfers: Hashable, Sendable {
 
     private var bounds: [Key] { all.map(\.keys.lower) + all.compactMap(\.keys.upper) }
 
-    /// Whether a flush may run. Not while keys are arriving or being handed over, since they must not change until the receiver has them.
+    /// Whether a flush may run. False while keys are arriving or being handed over: they must not change until the receiver has them.
     private var allowsFlush: Bool { !isAwaitingInitialKeys && !all.contains { $0.stage == .handingOver } }
 
     /// Whether keys are being copied to this shard, or from it.
@@ -128,22 +129,22 @@ package struct KeyTransfers: Hashable, Sendable {
 
     private static func isIncomingMergeCopy(_ transfer: KeyTransfer) -> Bool { transfer.link.isMergeFrom && transfer.stage == .copying }
 
-    /// The version of a key for `WATCH`. It adds the slots of the key's previous shard, so that no two changes get the same version
-    /// although each shard numbers its own slots. A transferred row stores its version from the source shard, negated.
+    /// Returns the key's version for `WATCH`: the slot of its last write, plus the slot count of the shard that it came from. Each shard
+    /// numbers its own slots, so this offset keeps versions unique. A transferred row stores its earlier version, negated.
     func modifiedSlot(of key: [UInt8], _ state: KeyState) -> UInt64 {
         let slot = state.modifiedSlot
         return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ ((incomingTransfer(of: key) ?? incoming)?.sourceSlotCount ?? 0)
     }
 
-    /// The highest number of slots that any shard had used when its keys moved here.
+    /// The highest slot count of the shards that have moved keys here, each as of its handover.
     package var sourceSlotCount: UInt64 { all.reduce(0) { max($0, $1.sourceSlotCount) } }
 
-    /// The modified slot to store for a transferred row. Without a version from the source shard, the key counts as changed.
+    /// Returns the modified slot to store in a transferred row. Without the source shard's version, `WATCH` sees the key as changed.
     static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
 }
 
-/// The answer to `Query.transfers`. A node of release 0.7.0 skips a transfer that has a complete `Copy`. So each transfer is sent without
-/// one, and the initial range is sent again with it.
+/// Encodes the answer to `Query.transfers`. A node of release 0.7.0 skips any transfer that has a complete `Copy`. So each transfer is sent
+/// without its `Copy`, and the transfer of the initial range is sent a second time, with its `Copy`.
 extension KeyTransfers {
     var outcome: Outcome {
         let plain = all.map { transfer in

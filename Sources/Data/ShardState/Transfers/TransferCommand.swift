@@ -2,43 +2,43 @@ package import DecreeRows
 
 /// A log command of the source shard or the receiving shard, while keys move between them.
 package enum TransferCommand: Hashable, Sendable {
-    /// Records the shard's initial range: it serves these keys and no others. With `isAwaited`, it serves none until a split has brought
-    /// them.
+    /// Records the shard's initial key range, outside of which it serves no keys. With `isAwaited`, the shard serves nothing until a split
+    /// has brought those keys.
     case claim(KeyBounds, isAwaited: Bool)
-    /// Records the initial range of an empty shard, and the keys that may have left it: an earlier group of this shard may have given them
-    /// away before it was lost.
+    /// Rebuilds the transfers of a shard that lost its data and restarted empty: its initial range, and the ranges that it may have given
+    /// away before the loss.
     case restoreRanges(KeyTransfers)
 
     // Commands for the source shard.
 
-    /// Begins a new attempt to copy the keys. The outcome is its number, and the stage that the transfer had reached before.
+    /// Begins a new attempt to copy the keys. The outcome is the attempt's number, and the stage that the transfer had already reached.
     case begin(receiver: UInt32, KeyBounds)
-    /// Cancels the split. If the keys have already left, the outcome is the stage of their transfer.
+    /// Cancels the split. If the keys were already handed over, it changes nothing, and the outcome is the transfer's stage.
     case callOff(receiver: UInt32)
     /// Resumes serving the keys here, because the receiver lost its copy.
     case resumeServing(receiver: UInt32, attempt: UInt64)
-    /// Stops serving the keys. The outcome is the log's time, and the number of slots used.
+    /// Stops serving the keys. The outcome is the shard's time and its slot count, which the receiver needs for `open`.
     case handOver(receiver: UInt32, attempt: UInt64)
-    /// Deletes some of the moved rows with ids above `after`, once the receiver serves the keys. The outcome is the id after which to
-    /// continue, or 0 at the end. The first step carries `sizes`, the counts of those rows from the receiver's `KeyTransfer.Copy`.
+    /// Deletes one page of the moved rows with ids above `after`, once the receiver serves the keys. The outcome is the next `after`, or 0
+    /// at the end. The first such command carries `sizes`, the receiver's counts of those rows (`KeyTransfer.Copy`).
     case remove(receiver: UInt32, after: UInt64, sizes: [UInt64] = [])
 
     // Commands for the receiving shard.
 
-    /// Empties the shard for the keys of a new attempt. The outcome is 1 if the shard serves them already, and otherwise 0.
-    /// With `keepsSizes`, a merge goes on counting the rows of its earlier attempts until `clear` has deleted them.
+    /// Empties the shard before a new attempt copies the keys. The outcome is 1 if the shard already serves those keys, and otherwise 0.
+    /// With `keepsSizes`, a merge keeps the row counts of its earlier attempts until `clear` has deleted those rows.
     case prepare(attempt: UInt64, KeyBounds, keepsSizes: Bool = false)
-    /// For a merge, where `prepare` can't empty the shard: deletes some rows of earlier attempts, as `remove` does.
+    /// Deletes one page of the rows that earlier attempts of a merge copied, like `remove`. In a merge, `prepare` can't empty the shard.
     case clear(attempt: UInt64, after: UInt64)
     /// Writes copied rows. With `ignoresExpiry`, only the source shard decides what has expired. Release 0.2.0 used this shard's time.
     case put(attempt: UInt64, [TransferredRow], ignoresExpiry: Bool = true)
     case libraries(attempt: UInt64, LibraryChange)
     /// The source shard's versions of absent keys for `WATCH`, as of the handover.
     case absentKeys(attempt: UInt64, AbsentKeys)
-    /// Starts serving the keys, all of which have arrived. With `recordsSizes` it records their counts, for `remove`.
+    /// Starts serving the keys, all of which have arrived. With `recordsSizes`, it records their counts for the source shard's `remove`.
     case open(attempt: UInt64, time: UInt64, sourceSlotCount: UInt64, recordsSizes: Bool = false)
 
-    /// Wraps one of the steps above for a merge, and names the source shard. Both shards get their steps in this form.
+    /// Makes one of the commands above part of a merge, and names the source shard. Both shards of a merge get their commands in this form.
     indirect case merge(of: UInt32, TransferCommand)
 
     /// The command, unwrapped if it is a `merge`.
@@ -68,11 +68,11 @@ package enum TransferCommand: Hashable, Sendable {
     }
 }
 
-/// A part of a key that is being transferred. `modifiedSlot` is the key's version for `WATCH` in the source shard.
+/// A key's value, or a part of it, on its way to another shard. `modifiedSlot` is the key's `WATCH` version in the source shard.
 package enum TransferredRow: Hashable, Sendable {
     case string(key: [UInt8], value: [UInt8], expiresAt: UInt64?, modifiedSlot: UInt64? = nil)
-    /// The key's row, without elements. `isNew` means that the receiver does not have this collection yet, and drops whatever the key
-    /// holds.
+    /// A collection's row, without its elements. With `isNew`, the receiver does not have this collection yet, and first deletes the key's
+    /// current value.
     case collection(key: [UInt8], Collection, expiresAt: UInt64?, isNew: Bool, modifiedSlot: UInt64? = nil)
     /// Changed elements of a collection that the receiver already has. A nil value deletes the element.
     case elements(key: [UInt8], [ChangedElement])

@@ -18,7 +18,7 @@ package struct ElementPage: Hashable, Sendable {
         self.countMax = countMax
     }
 
-    /// Splits an answer into the first elements of the range, in the form of `Query.elements`, and whether they are the whole range.
+    /// Decodes an answer into the returned elements, in the form of `Query.elements`, and whether they cover the whole range.
     package static func parts(of outcome: Outcome) -> (values: Outcome, isWhole: Bool)? {
         if case .items(let parts) = outcome, parts.count == 2 { (parts[0], parts[1] == .integer(1)) } else { nil }
     }

@@ -3,7 +3,7 @@ package import DecreeCommands
 import DecreeHashing
 package import DecreeRows
 
-/// A coordinator's read of one shard. It never waits: if a key is locked, the answer is `conflict`.
+/// A read of one shard by the coordinator of a cross-shard transaction. It never waits: if a key is locked, the answer is `conflict`.
 ///
 /// The answer has a version stamp for each key. If a second read finds the same stamps, the keys did not change in between.
 package struct PartRead: Hashable, Sendable {
@@ -14,21 +14,21 @@ package struct PartRead: Hashable, Sendable {
         package let largestID: UInt64
     }
 
-    /// The transaction whose locks do not block this read.
+    /// The transaction on whose behalf this read runs. Its own locks do not block the read.
     package var holder: TransactionID?
     package var keys: [Key] = []
     /// Whether the answer has the rows of `keys`, and the elements of small collections.
     package var wantsRows: Bool = false
-    /// For a read of all keys, the ranges that the coordinator expects this shard to serve.
+    /// The key ranges that the coordinator expects this shard to serve. Set only if the read involves all keys.
     package var ranges: [KeyBounds] = []
-    /// When the first read happened, if this read validates it.
+    /// Set if this read validates an earlier one: when that earlier read happened.
     package var since: ReadPoint?
-    /// Further reads, as of the same slot.
+    /// Additional read-only commands, which are answered from the same state of the shard.
     package var transaction = Transaction(conditions: [], commands: [])
     /// Elements to prefetch from the collections at `keys`.
     package var pages: [ElementPage] = []
-    /// Whether a write may compute TTLs from the answer's time, so that the leader must answer. It is not encoded, since an encoded read
-    /// always goes to the leader.
+    /// Whether the leader must answer, because a write may compute TTLs from the answer's time. This is not encoded, since a read that is
+    /// sent to another node always goes to the leader.
     package var isForWrite: Bool = false
 
     package init() {}
@@ -59,12 +59,12 @@ package struct PartRead: Hashable, Sendable {
             found.append(.items([try Interpreter.row(of: key, in: rows, withOrder: false), try elements(of: key, in: rows)]))
             byteCount += found[found.count - 1].byteCount
         }
-        // Skip the pages if the answer is already long, so that it still fits into a message.
+        // Skip the prefetched pages if the answer is already long, so that it still fits into a message.
         let ahead = try pages.map { own.byteCount > ElementPage.bytesMax ? .done : try $0.answer(from: rows) }
         return .transaction([moment, .integers(try stamps(in: rows, at: now)), .items(found)] + outcomes + ahead)
     }
 
-    /// Returns each key's version stamp, or nil for a key that may have changed without a trace in its row.
+    /// Returns each key's version stamp, or nil for a key that may have changed in a way that its row does not show.
     private func stamps(in rows: some ReadableRows, at time: UInt64) throws -> [Int64?] {
         let states = try keys.map(rows.state)
         let absent = zip(keys, states).filter { $0.1 == nil }.map(\.0)
@@ -73,7 +73,7 @@ package struct PartRead: Hashable, Sendable {
             guard let state else { return wasAnyMade ? nil : 0 }
             let version = Checksum.combine(state.modifiedSlot, state.expiresAt ?? 0)
             guard state.kind != nil, let collection = try rows.collection(of: key) else { return Int64(bitPattern: version | 1) }
-            // Give no stamp if a hash field expires in this interval. A first read must wait until the log's time has passed that expiry.
+            // Return no stamp if a hash field expires between `start` and `time`. A first read then waits for the log's time to pass that.
             if collection.kind == .hash, !collection.details.isEmpty, case let start = min(since?.time ?? .max, rows.time), start < time,
                 try rows.hasFields(of: collection, expiringAfter: start, through: time)
             {
@@ -83,8 +83,8 @@ package struct PartRead: Hashable, Sendable {
         }
     }
 
-    /// Returns a collection's elements if it is small. Its `order` follows the elements or replaces them, where a coordinator of release
-    /// 0.3.0 ignores it.
+    /// Returns a collection's elements if it is small, followed by its `order`. For a large one it returns only the `order`. A coordinator
+    /// of release 0.3.0 ignores the `order` in both forms.
     private func elements(of key: Key, in rows: some ReadableRows) throws -> Outcome {
         guard try rows.state(of: key)?.kind != nil, let collection = try rows.collection(of: key) else { return .done }
         let withoutElements: Outcome = collection.order.map { .value($0) } ?? .done
@@ -102,13 +102,11 @@ package struct PartRead: Hashable, Sendable {
     }
 }
 
-/// A shard's answer to a `PartRead`.
 package struct PartAnswer: Sendable {
     package let moment: PartRead.ReadPoint
     package let stamps: [Int64?]
     /// For each key, its row as in `Query.rows`. For a small collection, also all its elements as in `Query.elements`.
     package let rows: [(row: Outcome, elements: Outcome)]
-    /// The outcomes of the read's `transaction`.
     package let outcomes: [Outcome]
     package let pages: [Outcome]
 
@@ -126,7 +124,7 @@ package struct PartAnswer: Sendable {
         guard rows.count == (read.wantsRows ? stamps.count : 0) else { return nil }
     }
 
-    /// Returns the `order` of the collection in `rows[index]`. The row itself has only the collection's `summary`.
+    /// Returns the `order` of the collection in `rows[index]`. It is sent with the elements, since the row holds only a `summary`.
     package func order(at index: Int) -> Bytes? {
         switch rows[index].elements {
         case .value(let order): order

@@ -19,7 +19,7 @@ struct Participant {
         case .prepare(let prepare): return try lockOrDefer(prepare.id, mayWait: prepare.mayWait, &deferred, interpreter, rows)
         case .ask(let id): return deferred.parts.vote(on: id).outcome
         case .commit(let id, let slots): return try commit(id, slots, &deferred, &interpreter, on: &rows, report: report)
-        // A late `ask` may have been answered "never" after a commit was forgotten, so ignore an abort of a committed part.
+        // Ignore an abort of a committed transaction. It can result from a late `ask` to a shard that had already forgotten the commit.
         case .abort(let id): if deferred.parts[id]?.open.state != .committed { deferred.parts[id] = nil }
         case .stall(let id): if deferred.parts[id]?.open.state == .prepared { deferred.parts[id]?.open.state = .stalled }
         case .forget(let ids): for id in ids where deferred.parts[id]?.open.state == .committed { deferred.parts[id] = nil }
@@ -30,12 +30,12 @@ struct Participant {
     private func lockOrDefer(
         _ id: TransactionID, mayWait: Bool, _ deferred: inout DeferredCommands, _ interpreter: Interpreter, _ rows: some Rows
     ) throws -> Outcome {
-        // Commands that wait for this transaction's own locks do not block it. They keep waiting.
+        // Release the transaction's own locks first. Commands that are queued behind those locks do not block it, and keep waiting.
         let readWriteSet = step.readWriteSet
         let held = deferred.parts.unlock(id)
         let needed = held.map(readWriteSet.subtracting) ?? readWriteSet
         let isBlocked = held.map { deferred.overlaps(needed, holding: $0) } ?? deferred.overlaps(needed)
-        guard serves(interpreter), id.number > deferred.parts.floor, isBlocked else {
+        guard shardServesKeys(interpreter), id.number > deferred.parts.floor, isBlocked else {
             return try acquire(readWriteSet, in: &deferred.parts, interpreter, rows).outcome
         }
         guard !deferred.parts.hasStalledLock(needed) else { return .failed(.undecided) }
@@ -44,8 +44,8 @@ struct Participant {
         return .failed(.deferred)
     }
 
-    private func serves(_ interpreter: Interpreter) -> Bool {
-        // Refuse in a shard that was merged away. Even a part without keys would keep it in use, although it may be removed.
+    private func shardServesKeys(_ interpreter: Interpreter) -> Bool {
+        // Refuse if this shard was merged into another one. It may be about to be removed, and any transaction would keep it in use.
         guard interpreter.transfers.merge?.hasLeft != true else { return false }
         guard case .prepare(let prepare) = step else { return interpreter.serves(command.mutation, rules: command.rules) }
         return interpreter.serves(.transaction(prepare.transaction), rules: command.rules) && interpreter.transfers.serves(prepare.ranges)
@@ -57,7 +57,7 @@ struct Participant {
     {
         guard let id = step.id, id.number > parts.floor else { return .outdated(floor: parts.floor) }
         if let part = parts[id], part.open.state != .locked { return .prepared(slot: part.open.slot, outcomes: nil) }
-        guard serves(interpreter) else { return .refused(.failed(.keysElsewhere)) }
+        guard shardServesKeys(interpreter) else { return .refused(.failed(.keysElsewhere)) }
         invariant(!readWriteSet.writes.contains(where: parts.locks.use), "a transaction writes no key that another one has locked")
         if case .prepare(let request) = step { return try prepare(request, readWriteSet, in: &parts, interpreter, rows) }
         guard case .lock(_, _, let milliseconds) = step else { violated("only locks and prepares wait") }
@@ -72,8 +72,8 @@ struct Participant {
     ) throws -> Vote {
         let vote = try interpreter.vote(on: request.transaction, of: command, slot: slot, over: rows)
         guard case .prepared(_, let outcomes) = vote else { return vote }
-        // Lock read keys that may expire exclusively. Otherwise a reader could see one expired, and then miss the transaction's writes in
-        // another shard.
+        // Take exclusive locks on the keys that are only read but may expire. Otherwise another client could see such a key as expired, and
+        // then miss this transaction's writes in another shard.
         var locks = readWriteSet
         // Sort for repeatable simulations: the order of reads decides what the table's cache keeps.
         for key in readWriteSet.reads.sorted(by: { $0.lexicographicallyPrecedes($1) }) where try Self.mayExpire(key, in: rows) {
@@ -94,7 +94,7 @@ struct Participant {
         return try state.expiresAt != nil || state.kind == .hash && rows.collection(of: key)?.details.isEmpty == false
     }
 
-    /// Runs the part's commands. They see the same rows and the same time as in the prepare, so they have the same results.
+    /// Runs this shard's commands of the transaction. They see the same rows and time as in the prepare, so they have the same results.
     private func commit<Base: Rows>(
         _ id: TransactionID, _ slots: [PreparedSlot], _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter,
         on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
@@ -106,8 +106,7 @@ struct Participant {
         let effects = SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: 0, mutation: .transaction(part.effects), time: part.time,
             answerBytesMax: part.answerBytesMax, workMax: workMax, rules: part.rules)
-        // Set `lastStepSlot` so that the run counts as started, and each write reports its own events. The writes may come from several
-        // clients.
+        // Setting `lastStepSlot` makes the stepper run the writes one by one, each with its own events. They may come from several clients.
         var run = CommandStepper(effects, slot: slot, CommandProgress(time: part.time, lastStepSlot: slot), workLeft: Int(workMax))
         if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
         deferred.add(DeferredCommand(effects, slot: slot, run.progress))

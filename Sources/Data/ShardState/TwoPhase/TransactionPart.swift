@@ -1,15 +1,15 @@
 import DecreeCommands
 package import DecreeRows
 
-/// The status of a transaction that has a part in a shard, as the leader and operators need it.
+/// The status of a cross-shard transaction in one shard, for the leader and for operators.
 package struct OpenTransaction: Hashable, Sendable {
     /// The transaction's state in this shard. The raw values are part of the disk format.
     package enum State: UInt8, Hashable, Sendable {
-        /// The transaction holds locks, and this shard has promised nothing.
+        /// The transaction holds locks, but has not prepared. The shard may still release them.
         case locked = 1
         /// The transaction holds locks, and waits for the decision.
         case prepared = 2
-        /// The decision is overdue.
+        /// The transaction has prepared, and its decision is overdue.
         case stalled = 3
         /// The transaction has committed and released its locks. The record stays, since other participants may still ask about it.
         case committed = 4
@@ -19,7 +19,7 @@ package struct OpenTransaction: Hashable, Sendable {
     package internal(set) var state: State
     /// The slot at which the transaction was locked or prepared.
     package let slot: UInt64
-    /// All participating shards. Empty while the transaction is only locked. Their slots are 0 until the commit.
+    /// All participating shards, with the slots of their prepares. Empty before the prepare, and the slots are 0 until the commit.
     package internal(set) var participants: [PreparedSlot] = []
     package internal(set) var locks: ReadWriteSet
     /// How long the transaction may stay `locked`.
@@ -28,12 +28,12 @@ package struct OpenTransaction: Hashable, Sendable {
     package var isUndecided: Bool { state == .prepared || state == .stalled }
 }
 
-/// A shard's part of a transaction across shards.
+/// One shard's record of a cross-shard transaction: its status, its locks, and the commands to run at the commit.
 package struct TransactionPart: Hashable, Sendable {
     package internal(set) var open: OpenTransaction
     /// The commands that the commit runs.
     var effects = Transaction(conditions: [], commands: [])
-    /// The log's time at the prepare. The results were fixed at this time, and under `answerBytesMax`.
+    /// The shard's time at the prepare. The commit runs at this time, and with the same `answerBytesMax`, so it gets the same results.
     package internal(set) var time: UInt64 = 0
     var answerBytesMax: UInt32 = 0
     /// The feature level whose rules apply, from the prepare's `SessionCommand`.

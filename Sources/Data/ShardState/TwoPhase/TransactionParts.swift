@@ -1,7 +1,7 @@
 import DecreeCommands
 import DecreeInvariants
 
-/// A shard's parts of cross-shard transactions, and their locks. This is replicated state, stored alongside the rows.
+/// One shard's records of cross-shard transactions, and their locks. This is replicated state, stored alongside the rows.
 package struct TransactionParts: Sendable {
     /// The state that was last written to the table's file.
     package struct PersistedState: Sendable {
@@ -16,18 +16,18 @@ package struct TransactionParts: Sendable {
 
     /// The changes that are not in the table's file yet.
     package struct Changes: Sendable {
-        /// The changed parts, sorted by id. A nil part was removed.
+        /// The changed transaction records, sorted by id. Nil means that the record was removed.
         package let parts: [(id: TransactionID, part: TransactionPart?)]
         /// The new floor, or nil if it is unchanged.
         package let floor: UInt64?
     }
 
     private var byID: [TransactionID: TransactionPart] = [:]
-    /// No new lock or prepare is accepted for a transaction number up to this one. So refusals need no record for each transaction.
+    /// The shard refuses to lock or prepare any transaction whose number is at most this. So it need not record each refused transaction.
     package private(set) var floor: UInt64
     private(set) var locks = LockCounts()
-    private var stalled: Set<TransactionID> = []
-    /// The parts that changed during the current entry.
+    private var stalledIDs: Set<TransactionID> = []
+    /// The transactions whose records changed during the current log entry.
     private var changedIDs: [TransactionID] = []
 
     package init(_ parts: [TransactionPart] = [], floor: UInt64 = 0) {
@@ -49,7 +49,7 @@ package struct TransactionParts: Sendable {
             }
             locks.remove(of: id)
             if let newValue { locks.add(newValue.open.locks, of: id) }
-            if newValue?.open.state == .stalled { stalled.insert(id) } else { stalled.remove(id) }
+            if newValue?.open.state == .stalled { stalledIDs.insert(id) } else { stalledIDs.remove(id) }
             byID[id] = newValue
             changedIDs.append(id)
         }
@@ -57,12 +57,12 @@ package struct TransactionParts: Sendable {
 
     /// Whether a transaction whose decision is overdue blocks these keys.
     package func hasStalledLock(_ readWriteSet: @autoclosure () -> ReadWriteSet) -> Bool {
-        guard !stalled.isEmpty else { return false }
+        guard !stalledIDs.isEmpty else { return false }
         let readWriteSet = readWriteSet()
-        return stalled.contains { byID[$0]?.open.locks.overlaps(readWriteSet) ?? false }
+        return stalledIDs.contains { byID[$0]?.open.locks.overlaps(readWriteSet) ?? false }
     }
 
-    func hasStalledLock(_ range: KeyBounds) -> Bool { stalled.contains { byID[$0]?.open.locks.uses(range) ?? false } }
+    func hasStalledLock(_ range: KeyBounds) -> Bool { stalledIDs.contains { byID[$0]?.open.locks.uses(range) ?? false } }
 
     /// Releases and returns the locks of a transaction that has not prepared.
     mutating func unlock(_ id: TransactionID) -> ReadWriteSet? {
@@ -71,7 +71,7 @@ package struct TransactionParts: Sendable {
         return open.locks
     }
 
-    /// Answers `ask`. If the transaction has not prepared, this releases its locks, and raises `floor` so that it never can.
+    /// Answers `TwoPhaseCommand.ask`. An unprepared transaction loses its locks, and `floor` is raised so that it can never prepare.
     mutating func vote(on id: TransactionID) -> Vote {
         _ = unlock(id)
         if let part = byID[id] { return .prepared(slot: part.open.slot, outcomes: nil) }
@@ -81,7 +81,7 @@ package struct TransactionParts: Sendable {
 
     mutating func takeChangedIDs() -> [TransactionID] { exchange(&changedIDs, with: []) }
 
-    /// Returns the changes since `written`, and updates it. Comparing states is enough, since a part changes only together with its state.
+    /// Returns the changes since `written`, and updates `written`. It compares only states, since a record changes only with its state.
     package func takeChanges(since written: inout PersistedState) -> Changes {
         let former = exchange(&written, with: PersistedState(self))
         let ids = Set<TransactionID>(former.states.keys).union(byID.keys)

@@ -6,15 +6,15 @@ package enum TwoPhaseCommand: Hashable, Sendable {
     /// Waits for the keys, and locks them. This is not a promise: the leader may release the locks after `milliseconds`.
     case lock(TransactionID, ReadWriteSet, milliseconds: UInt32)
     case prepare(PrepareRequest)
-    /// Asks whether the participant has prepared. If it has not, it never will.
+    /// Asks whether the participant has prepared the transaction. If it has not, it refuses any later prepare of that transaction.
     case ask(TransactionID)
     /// Commits the transaction, which every participant has prepared at these slots.
     case commit(TransactionID, [PreparedSlot])
-    /// Aborts the transaction, because a participant refused for good, or none was asked to prepare.
+    /// Aborts the transaction, because a participant's refusal is final, or because no participant was asked to prepare.
     case abort(TransactionID)
-    /// The decision is overdue. Commands that need its keys are refused instead of waiting.
+    /// Marks the transaction's decision as overdue. Commands that need its keys are then refused instead of waiting.
     case stall(TransactionID)
-    /// Deletes the records of these commits, which every participant has applied.
+    /// Deletes the records of these committed transactions, whose commit every participant has applied.
     case forget([TransactionID])
 
     /// Whether the command may take locks, and so may have to wait.
@@ -57,15 +57,15 @@ package enum TwoPhaseCommand: Hashable, Sendable {
     }
 }
 
-/// Asks a participant to lock the keys of its part, and to fix the results.
+/// Asks a participating shard to lock its keys of the transaction, and to guarantee that the commit will succeed.
 package struct PrepareRequest: Hashable, Sendable {
     package let id: TransactionID
     /// The names of all participants, ascending.
     package let participants: [String]
-    /// Whether the request may wait for a locked key, instead of being refused. A transaction may wait only in the last of the shards in
-    /// which it has locks.
+    /// Whether the request may wait for a locked key, instead of being refused. Of the shards in which a transaction takes locks, it may
+    /// wait only in the last one.
     package let mayWait: Bool
-    /// For a part that involves all keys, the ranges that the coordinator expects this shard to serve.
+    /// The key ranges that the coordinator expects this shard to serve. Set only if the transaction involves all keys, as a flush does.
     package let ranges: [KeyBounds]
     package let transaction: Transaction
 

@@ -3,11 +3,11 @@ package import DecreeCommands
 /// A participant's answer to `lock`, `prepare` or `ask`.
 package enum Vote: Hashable, Sendable {
     case locked
-    /// The participant commits if all others prepared too. If `outcomes` is nil, they come with the commit.
+    /// The participant has prepared, and commits if all others have too. If `outcomes` is nil, the commit will return them.
     case prepared(slot: UInt64, outcomes: [Outcome]?)
-    /// The participant refuses this transaction, and any with a number up to `floor`. A new attempt may succeed.
+    /// The participant refuses this transaction, and all those numbered up to `floor`. A new attempt with a higher number may succeed.
     case outdated(floor: UInt64)
-    /// Any other refusal. It is final, since a session applies a command only once.
+    /// The participant refuses for any other reason. That is final, since a resent request gets the same outcome from its session.
     case refused(Outcome)
 
     package static let conflict: Vote = .refused(.failed(.conflict))
@@ -39,7 +39,7 @@ package enum Vote: Hashable, Sendable {
 package struct VoteTally: Hashable, Sendable {
     private let id: TransactionID
     private let participants: [String]
-    private var slots: [String: UInt64] = [:]
+    private var preparedSlots: [String: UInt64] = [:]
     private var isRefused: Bool = false
 
     package init(on id: TransactionID, of participants: [String]) {
@@ -47,15 +47,15 @@ package struct VoteTally: Hashable, Sendable {
         self.participants = participants
     }
 
-    /// Records a vote. A missing answer never counts as a vote, however late it is.
+    /// Records a shard's vote. There is no timeout: a shard that does not answer never counts as having refused.
     package mutating func add(_ vote: Vote, of shard: String) {
-        if case .prepared(let slot, _) = vote { slots[shard] = slot } else { isRefused = true }
+        if case .prepared(let slot, _) = vote { preparedSlots[shard] = slot } else { isRefused = true }
     }
 
     /// `commit` or `abort`; nil while votes are missing.
     package var decision: TwoPhaseCommand? {
         if isRefused { return .abort(id) }
-        guard slots.count == participants.count else { return nil }
-        return .commit(id, participants.map { PreparedSlot(shard: $0, slot: slots[$0] ?? 0) })
+        guard preparedSlots.count == participants.count else { return nil }
+        return .commit(id, participants.map { PreparedSlot(shard: $0, slot: preparedSlots[$0] ?? 0) })
     }
 }

@@ -25,7 +25,7 @@ struct AccessFindings {
         let present: [NodeDescription] = cluster.nodes.filter {
             FileManager.default.isReadableFile(atPath: CertificatePaths(folder: folder, node: $0.name).key)
         }
-        for node in present { findings += await of(node) }
+        for node in present { findings += await checkNode(node) }
         let absent = cluster.nodes.filter { !present.contains($0) }.map(\.name)
         return findings
             + (absent.isEmpty ? [] : [.note("\(folder) has no key of \(NameList.text(absent)) to read: check there, with --node")])
@@ -50,7 +50,7 @@ struct AccessFindings {
         return findings
     }
 
-    func of(_ node: NodeDescription) async -> [CheckFinding] {
+    func checkNode(_ node: NodeDescription) async -> [CheckFinding] {
         let files: AccessFiles
         do { files = try AccessFiles(configurationPath: configurationPath, cluster: cluster, node: node.name) } catch {
             return [.problem(.configuration("\(error)"))]

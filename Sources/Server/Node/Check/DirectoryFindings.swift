@@ -11,7 +11,6 @@ struct DirectoryFindings {
     let all: [CheckFinding]
     /// Whether a node is running in the directory.
     let isInUse: Bool
-    /// The error that the node's start would fail with.
     private(set) var startFailure: ExitFailure?
 
     init(of directory: String, cluster: ClusterDescription, node: NodeDescription) {
@@ -70,7 +69,7 @@ struct DirectoryFindings {
         guard isOld else { return [.intact("\(directory) is new: the node starts without data")] }
         var findings: [CheckFinding] = []
         var stored: [ShardID: StoredKeyLookup?] = [:]
-        for shard in NodeStorage.ordinals(directory, cluster, node).map({ cluster.shards[$0] }) {
+        for shard in NodeStorage.localShardIndexes(directory, cluster, node).map({ cluster.shards[$0] }) {
             let path = "\(directory)/\(shard.name)"
             stored.updateValue(nil, forKey: shard.id)
             guard ReplicaPaths.isReplica(path) else {

@@ -18,7 +18,7 @@ package struct LoginPreview {
             users = try text?.users() ?? .unrestricted
             sources = try text?.passwordSources() ?? []
         } catch { throw .configuration("\(error)") }
-        let changes = try NodeUsers.copy(in: directory) ?? ACLUserChanges()
+        let changes = try NodeUsers.readStoredChanges(in: directory) ?? ACLUserChanges()
         isOpen = !cluster.needsClientCertificates && !changes.applied(to: users).needsLogin
         isDefaultOverridden = changes.overridesDefaultLogin(of: users)
         usesPasswordVariable = sources.contains(.environmentVariable(Secret.passwordVariable))

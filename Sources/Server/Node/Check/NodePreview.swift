@@ -12,6 +12,5 @@ package struct NodePreview {
         node = configuration.node
     }
 
-    /// Where the node listens for clients.
     package var listeningAddress: Address { node.listenAddress(for: node.client) }
 }

@@ -42,33 +42,34 @@ package struct StartCheck {
         }
     }
 
-    /// Adds problems with which a node starts, but peers or clients reject it. Without `nodeName`, checks all files on this machine.
+    /// Adds the problems that would not stop the node's start, but would make peers or clients reject it. Without `nodeName`, it checks the
+    /// files of all nodes that are on this machine.
     package mutating func addAccessFindings(configurationPath: String, nodeName: String?) async {
         guard let cluster = try? ClusterFile.cluster(at: configurationPath) else { return }
         let access = AccessFindings(cluster: cluster, configurationPath: configurationPath)
         findings += AccessFiles.warnings(of: cluster, at: configurationPath).map(CheckFinding.note)
         guard let nodeName else { return findings += await access.checkAllNodes() }
         guard let node = cluster.node(named: nodeName) else { return }
-        findings += await access.of(node).filter { !findings.contains($0) }
+        findings += await access.checkNode(node).filter { !findings.contains($0) }
     }
 
     /// Throws if the node could not listen. Call this before migrating any file, since the previous release refuses migrated files.
     static func requireFreePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
         guard PortCheck.problem(of: node, cluster.settings) != nil else { return }
-        // Prefer the directory's error, such as that this node is already running. Recheck the ports, since that process may have exited.
+        // A port is in use. Prefer an error about the directory, such as that this node is already running. Check the ports again, since
+        // that running process may have exited meanwhile.
         let found = DirectoryFindings(of: directory, cluster: cluster, node: node)
         guard !found.isInUse, let problem = PortCheck.problem(of: node, cluster.settings) else { return }
         throw found.startFailure ?? .unavailable(problem)
     }
 
-    /// Checks the node's certificates and users.
     private static func accessFinding(
         _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription, directory: String?
     ) throws(ExitFailure) -> CheckFinding {
         let (files, users) = try AccessFiles.read(configurationPath, cluster, node)
         var effective = users
         if let directory {
-            effective = (try NodeUsers.copy(in: directory) ?? ACLUserChanges()).applied(to: users)
+            effective = (try NodeUsers.readStoredChanges(in: directory) ?? ACLUserChanges()).applied(to: users)
             let protections = ProtectionMarkers(directory: directory)
             try protections.checkUsers(files: users, users: effective)
             try protections.checkEncryption(cluster.encryption, users: effective)

@@ -19,8 +19,8 @@ package struct ClusterProtection: Codable, Hashable, Sendable {
         return next
     }
 
-    /// Returns the record with `node` marked as unprotected. Its file may just be outdated, so protection stays in force while a majority
-    /// of `all` is protected. Once lifted, it is not put back into force by the nodes that remain protected.
+    /// Returns the record with `node` marked as unprotected. That node's file may just be outdated, so protection stays in force while a
+    /// majority of `all` is protected. Once protection is lifted, the nodes that are still protected do not bring it back.
     package func markingUnprotected(_ node: String, of all: [String]) -> ClusterProtection {
         var next = self
         next.nodes.removeAll { $0 == node }

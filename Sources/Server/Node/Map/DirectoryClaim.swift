@@ -26,7 +26,7 @@ struct DirectoryClaim: Sendable {
     /// Placeholder ID for the directory that a node had before the cluster was upgraded or restored.
     private static let unknownID: String = "unknown"
 
-    /// Gives a new directory its ID, before its replicas run. A directory with entries but no ID was therefore upgraded or restored.
+    /// Gives a new directory its ID, before its replicas run. So a directory with log entries but no ID was upgraded or restored.
     static func createID(in directory: String, ifNewBy ledgers: [LedgerState]?) throws(ExitFailure) {
         guard ledgers?.allSatisfy({ $0.chosenUpTo == .none }) == true else { return }
         _ = try ownID(in: directory)
@@ -34,20 +34,20 @@ struct DirectoryClaim: Sendable {
 
     /// Returns once the map records this directory, or the task is cancelled.
     func claimWhenSafe() async {
-        // Check this once, up front: the first attempt gives the directory an ID.
+        // Check for the ID before the first attempt, which creates it.
         let predatesDirectoryID = !FileLookup.mayExist(Self.path(in: directory))
         var delay = Self.retryMilliseconds.lowerBound
         var reportedFailure: String? = nil
         var hasIdentity = false
         while true {
             do throws(ExitFailure) {
-                // The identity comes first, so that no shard begins in a directory that lacks it.
+                // Store the map's identity first, so that no shard starts in a directory without that identity.
                 if !hasIdentity { hasIdentity = try await identity.synchronizeWithMap(among: peers(), runtime) }
                 if hasIdentity, try await tryClaim(predatesDirectoryID: predatesDirectoryID) {
                     return await runtime.clusterMapBecameKnown(isDirectoryClaimed: true)
                 }
             } catch {
-                // It is normal for the map to have no leader yet, and the status already reports that.
+                // Log an unavailable map only at debug level: it is normal for the map to have no leader yet, and the status reports that.
                 let isNews = !error.isUnavailable && error.description != reportedFailure
                 if isNews { reportedFailure = error.description }
                 log.log(level: isNews ? .warning : .debug, "\(error)")
@@ -68,7 +68,7 @@ struct DirectoryClaim: Sendable {
 
     private func tryClaim(predatesDirectoryID: Bool) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)
-        // The other nodes also had directories before, and may come back without them.
+        // This cluster predates directory IDs, so the other nodes have directories too. Record that, in case one comes back empty.
         for other in cluster.nodes where predatesDirectoryID && other.id != node.id {
             _ = try await table.claimDirectory(Self.unknownID, of: other.id)
         }
@@ -81,13 +81,14 @@ struct DirectoryClaim: Sendable {
             try await table.setDirectory(own, of: node.id)
             return true
         }
-        // Claim only if no replica can have been lost. An original shard starts empty only in a new cluster, where nothing is lost yet.
+        // Claim the directory only if this node can't have lost a replica. One of the cluster's initial shards starts empty only if the
+        // cluster is new, and then nothing can have been lost yet.
         guard recorded == nil, waiting.allSatisfy(\.isAdded) || !mayHaveLostReplica(status, waiting) else { return false }
         return try await table.claimDirectory(own, of: node.id) == own
     }
 
-    /// The node's shards that may still start empty. This excludes a shard created by a split, which waits for its keys instead, and a
-    /// shard that has moved off the node since the node started.
+    /// The node's shards that may still start without data. This leaves out a shard that a split created, since it waits for its keys, and
+    /// a shard that has moved off the node since the node started.
     private func shardsThatMayStartEmpty(in status: StatusDocument, of present: ClusterDescription) -> [ShardDescription] {
         let begun = status.shards.filter { $0.hasReplica && !Self.isOutsideGroup($0) && $0.rangeWaitMilliseconds == nil }
         let names = Set(begun.map(\.name))
@@ -96,11 +97,11 @@ struct DirectoryClaim: Sendable {
     }
 
     private func mayHaveLostReplica(_ status: StatusDocument, _ waiting: [ShardDescription]) -> Bool {
-        // The map has a leader, so a replica of it that is still bootstrapping is about to learn whether it is a member.
+        // The map's group already has a leader. So a local map replica that is still bootstrapping may turn out not to be a member.
         if status.map?.replica.map(Self.isOutsideGroup) == true { return true }
         if status.shards.contains(where: { $0.role == ShardReport.Role.notMember.rawValue }) { return true }
-        // A single-replica shard starts only when all nodes are running. If another group still does not form, it may have been restored
-        // without this directory.
+        // A shard with a single replica starts only when all nodes are running. So if this node is still outside another group by then,
+        // that group may have been restored without this directory.
         guard waiting.contains(where: { cluster.nodes(of: $0).count == 1 }) else { return false }
         return status.shards.contains(where: Self.isOutsideGroup)
     }

@@ -5,11 +5,11 @@ import DecreeSharding
 
 /// Tracks the replicas that were created in an empty directory only because the cluster file was outdated.
 ///
-/// A removed shard's replicas must be deleted. Otherwise they would bootstrap the shard again once each of its nodes had lost a directory.
+/// Such replicas of a removed shard must be deleted. If all of the shard's former nodes had one, they would bootstrap the shard again.
 struct LeftoverReplicas {
     private var candidates: Set<ShardID> = []
 
-    /// Call this before the node creates its replicas. If the directory already has replicas, they are left to `decree apply`.
+    /// Call this before the node creates its replicas. If the directory already has replicas, none is tracked: `decree apply` does that.
     init(_ configuration: NodeConfiguration) {
         guard configuration.copy == nil, (try? ReplicaPaths.all(in: configuration.directory)) == nil else { return }
         candidates = Self.groups(of: configuration)
@@ -25,7 +25,7 @@ struct LeftoverReplicas {
         return removesUnassigned ? candidates : candidates.intersection(cluster.removedShards.map(\.id))
     }
 
-    mutating func removed(_ shard: ShardID) { candidates.remove(shard) }
+    mutating func recordRemoval(_ shard: ShardID) { candidates.remove(shard) }
 
     private static func groups(of configuration: NodeConfiguration) -> Set<ShardID> {
         let cluster = configuration.cluster

@@ -6,9 +6,9 @@ package import DecreeSharding
 package enum MapUpdate {
     /// The map is newer than the node's copy. The node stores it and runs with it, unless `MapAdoption.check` refuses.
     case adopt
-    /// The map is at its first epoch, which never overrides a node's cluster file. So the node only stores it.
+    /// The node only stores the map, since it is at its first epoch, and such a map never overrides a node's cluster file.
     case store
-    /// The node already has this epoch, and the `decree apply` that created it has finished.
+    /// The node already has this epoch. It only records that the `decree apply` that created the epoch has finished.
     case markChangeFinished
     case ignore
 
@@ -30,19 +30,20 @@ package enum MapUpdate {
 /// time. The node stores the description first, so that after a restart it knows the shard of each new replica.
 package struct MapAdoption: Sendable {
     package enum Step: Sendable {
-        /// `ShardHost.prepare` with `groups`, on every event loop.
+        /// Call `ShardHost.prepare` with `groups` on every event loop.
         case prepare
-        /// `ShardHost.addReplica`, on any event loop. The adoption goes on after a refusal.
+        /// Call `ShardHost.addReplica` on any event loop. If that is refused, go on with the next step.
         case addReplica(ordinal: Int)
-        /// `ShardHost.route`, on every event loop.
+        /// Call `ShardHost.route` on every event loop.
         case route
     }
 
     package let groups: NodeGroups
     package let steps: [Step]
 
-    /// Plans the steps. Only new groups get a replica: `decree apply` and `decree replace` add those of existing groups. With automatic
-    /// replacement all assigned groups get one, since this node may have come back empty, with a file from before they moved here.
+    /// Plans the steps. Normally it adds replicas only for new groups, and leaves existing groups to `decree apply` and `decree replace`.
+    /// With automatic replacement, it adds one for every group that is assigned to this node. The node may have come back empty, with a
+    /// cluster file from before those groups moved here.
     package init(from former: NodeGroups, to cluster: ClusterDescription, at node: NodeID) {
         var next = former
         next.use(cluster)

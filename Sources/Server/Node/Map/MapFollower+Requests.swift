@@ -61,7 +61,7 @@ extension MapFollower {
         case ("FINISH", 1):
             let former = try await readCurrentMap()
             guard String(former.epoch) == arguments[0] else { throw ClusterMap.conflict }
-            if former.change != nil { try await replace(former, with: ClusterMap(epoch: former.epoch, rows: former.rows)) }
+            if former.change != nil { try await replaceMap(former, with: ClusterMap(epoch: former.epoch, rows: former.rows)) }
         case ("CLAIM", 0):
             guard knowsMap else { throw .unavailable("this node does not run with the map yet: see decree status") }
             try await claim.replaceClaim()
@@ -94,14 +94,14 @@ extension MapFollower {
         // The answer to an earlier attempt may have been lost.
         if former.epoch == map.epoch, former.rows == map.rows { return }
         guard String(former.epoch) == expected, map.epoch > former.epoch else { throw ClusterMap.conflict }
-        // Other nodes may run with a map that this one has not seen yet.
+        // If the stored map is newer than this node's copy, check the change against the stored map, which other nodes may be using.
         let isBehind = former.epoch > max(epoch, ClusterMap.firstEpoch)
         let known = if isBehind { try former.rows.cluster(source: "the map") } else { configuration.cluster }
         if let blocker = known.blocker(to: try map.rows.cluster(source: "the new map")) { throw .configuration(blocker) }
-        try await replace(former, with: map)
+        try await replaceMap(former, with: map)
     }
 
-    private func replace(_ former: ClusterMap, with map: ClusterMap) async throws(ExitFailure) {
+    private func replaceMap(_ former: ClusterMap, with map: ClusterMap) async throws(ExitFailure) {
         guard try await table.replace(former, with: map) else { throw ClusterMap.conflict }
     }
 

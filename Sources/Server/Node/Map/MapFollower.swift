@@ -18,10 +18,8 @@ actor MapFollower {
     let runtime: NodeRuntimeHandle
     private var port: MonitoringPort?
     private var leftovers: LeftoverReplicas
-    /// Why the node could not adopt the newest map.
     private var adoptionFailure: String?
     private var publishedMapStatus: StatusDocument.Map?
-    /// Whether the process has been asked to stop this node.
     private var isStopRequested: Bool = false
     private var knowsOfRemoval: Bool = false
     /// The task that claims the directory. It starts once the node knows the map.
@@ -55,13 +53,13 @@ actor MapFollower {
     /// Handles events until the request queue is finished. The event loops must keep running until then.
     func run() async {
         rebaseAppliedEdits()
-        await publish()
+        await publishMapStatus()
         for await event in parts.requests.events {
             let isOver = parts.requests.isFinished || isStopRequested
             switch event {
             case .mapPolled(let map):
                 if !isOver { await mapPolled(map) }
-                await publish()
+                await publishMapStatus()
             case .removed(let peer, let epoch):
                 if !isOver, epoch > self.epoch {
                     handleOwnRemoval(saying: "the map of \(configuration.cluster.node(peer)?.name ?? "a peer")")
@@ -74,7 +72,7 @@ actor MapFollower {
                 await runtime.publish(clusterFileText: file.redactedText(with: configuration.rows))
             case .request(let request, let answer):
                 let reply = isOver ? MapFollowerQueue.busy : await reply(to: request)
-                await publish()
+                await publishMapStatus()
                 answer(reply)
             }
         }
@@ -112,8 +110,8 @@ actor MapFollower {
         return nil
     }
 
-    /// Switches the node to the configuration `changed`. With `map`, the current cluster file becomes the baseline against which later
-    /// edits are detected. With `edit`, that text replaces the cluster file, and overrides the map.
+    /// Switches the node to the configuration `changed`. If `map` is given, it is stored, with the current cluster file as the baseline for
+    /// detecting later edits. If `edit` is given, it replaces the cluster file, and its differences override the map.
     func adopt(_ changed: NodeConfiguration, map: ClusterMap? = nil, edit: ParsedFile? = nil) async throws(ExitFailure) {
         var next = changed
         let former = configuration.node
@@ -135,7 +133,7 @@ actor MapFollower {
         next.copy = configuration.copy
         configuration = next
         let cluster = next.cluster.withSettings(of: clusterAtStartup)
-        await runtime.use(cluster, clusterFileText: next.text)
+        await runtime.use(cluster, clusterFileText: next.redactedText)
         await users.use(cluster)
         if former != next.node, let warning = cluster.unauthenticatedPeerWarning(of: [next.node]) { parts.log.warning("\(warning)") }
         if former.http.map(former.listenAddress) != next.node.http.map(next.node.listenAddress) {
@@ -145,13 +143,13 @@ actor MapFollower {
         port?.use(cluster)
     }
 
-    /// Throws if the addresses of `next` would be open to everybody. The `tls` of `next` does not count, since the ports move before the
-    /// restart that enables it.
+    /// Throws if the addresses of `next` would be open to everybody. It ignores the `tls` setting of `next`, since the ports are rebound
+    /// immediately, and TLS takes effect only after a restart.
     func requireUsers(for next: NodeConfiguration) async throws(ExitFailure) {
         let cluster = next.cluster.withSettings(of: clusterAtStartup)
-        do throws(ExitFailure) { try await users.check(cluster) } catch {
+        do throws(ExitFailure) { try await users.checkCanServe(cluster) } catch {
             guard next.cluster.users != nil else { throw error }
-            // Users were added to the file after the node last read it.
+            // The new file has users that the node has not loaded yet, so load them now.
             let files = try AccessFiles.read(next.path, next.cluster, next.node).users
             try await users.use(files: files, needsClientCertificates: next.cluster.needsClientCertificates)
         }
@@ -159,7 +157,7 @@ actor MapFollower {
 
     /// Throws unless the node can read the certificates and the users of `next`, and is allowed to use them.
     func checkAccess(of next: NodeConfiguration) async throws(ExitFailure) {
-        try await users.check(files: try AccessFiles.read(next.path, next.cluster, next.node).users, of: next.cluster)
+        try await users.checkCanRestart(files: try AccessFiles.read(next.path, next.cluster, next.node).users, of: next.cluster)
     }
 
     /// Throws if the files on disk are unfit for a restart. An in-process restart reads them again, but skips the command line's checks.
@@ -178,8 +176,8 @@ actor MapFollower {
         control.request(request)
     }
 
-    /// Logs that this node was removed, and stops it. A node that never had a map keeps running: `decree apply` may be about to add it
-    /// back.
+    /// Logs that this node was removed from the cluster, and stops it. A node that never had a map keeps running, since `decree apply` may
+    /// be about to add it again.
     private func handleOwnRemoval(saying witness: String) {
         guard !exchange(&knowsOfRemoval, with: true) else { return }
         let advice = epoch == 0 ? "it waits until decree apply adds it again" : adviceAfterRemoval
@@ -198,7 +196,7 @@ actor MapFollower {
     private func unknownPeerConnected(by caller: UnknownCaller) async {
         guard let ledgers = parts.storage.ledgerStatesAtOpen, let second = SecondCluster(shownBy: caller, configuration, ledgers: ledgers)
         else { return }
-        // A newly added node may have received this cluster's map before this node did. If the read fails, the next call decides.
+        // Check the map, since the caller may have been added in an epoch that this node lacks. If the read fails, its next call decides.
         let map: ClusterMap?
         do throws(ExitFailure) { map = try await table.read() } catch { return }
         if let map, SecondCluster.isKnownNode(caller.node, map.rows) { return }
@@ -218,7 +216,7 @@ actor MapFollower {
         do throws(ExitFailure) {
             try await applyMap(map)
             await removeLeftovers()
-            // During a change, `decree apply` restarts the nodes one by one. A node that it missed restarts by itself afterwards.
+            // Don't restart during a `decree apply`, which restarts the nodes one by one. If it skips this node, the node restarts later.
             guard hasNewSettings, control != nil, configuration.copy?.map.change == nil else { return }
             try await checkCanRestart()
             restartIfNeeded()
@@ -241,12 +239,13 @@ actor MapFollower {
     private func removeLeftovers() async {
         for shard in leftovers.shardsToRemove(with: configuration) {
             // Publish the status first, since a removal waits for the replica's commands in flight.
-            await publish()
-            if await runtime.removeReplica(of: shard) { leftovers.removed(shard) }
+            await publishMapStatus()
+            if await runtime.removeReplica(of: shard) { leftovers.recordRemoval(shard) }
         }
     }
 
-    /// Moves the file's edits that the map has adopted into the baseline. Otherwise reverting one in the file would go unnoticed.
+    /// Updates the baseline of the cluster file with the edits that the map now has too. Otherwise, if the operator reverted such an edit,
+    /// the file would equal the baseline, and the node would not notice.
     private func rebaseAppliedEdits() {
         guard var copy = configuration.copy, copy.map.epoch > ClusterMap.firstEpoch else { return }
         parts.log.notice("runs with epoch \(epoch) of the map\(fileEditsDescription.map { "; \($0)" } ?? "")")
@@ -265,7 +264,7 @@ actor MapFollower {
         configuration.copy = copy
     }
 
-    private func publish() async {
+    private func publishMapStatus() async {
         let certificates = await users.needsRestartForCertificates ? NodeUsers.restartForCertificatesText : nil
         let difference =
             adoptionFailure ?? certificates ?? (hasNewSettings ? "it has to start again for its new settings" : fileEditsDescription)

@@ -8,9 +8,8 @@ import DecreeStatus
 /// (docs/internals/bootstrap.md, "The map's identity"). The map records it, and each node sends its copy when it connects.
 struct MapIdentity: Sendable {
     private let directory: String
-    /// The node's copy when it started.
+    /// The identity that was stored in the node's directory at startup.
     private let copy: MapIdentityCopy?
-    /// Whether the node had run with a map before this start.
     private let hadMap: Bool
 
     init(in directory: String, hadMap: Bool) {
@@ -22,7 +21,7 @@ struct MapIdentity: Sendable {
     /// The identity that the node had stored when it started, or 0 if it had none.
     var stored: UInt64 { copy?.number ?? 0 }
 
-    /// Adopts the map's identity, or proposes one if the map has none. Returns false if it must hear from more peers first.
+    /// Adopts the identity that the map records, or proposes one if there is none. Returns false if more peers must be heard from first.
     func synchronizeWithMap(among peers: [NodeID], _ runtime: NodeRuntimeHandle) async throws(ExitFailure) -> Bool {
         let table = MapTable(runtime)
         var recorded = try await table.identity()
@@ -35,8 +34,8 @@ struct MapIdentity: Sendable {
         return true
     }
 
-    /// Returns the identity to propose, or nil to wait. A map that was bootstrapped again must get its former identity, or nodes that
-    /// remember it would be refused. So a new node generates one only after it has heard from all peers.
+    /// Returns the identity to propose, or nil to wait. A map that was lost must get its former identity back, or the nodes that remember
+    /// that identity would be refused. So a new node generates a fresh one only after it has heard from all peers.
     private func identityToPropose(among peers: [NodeID], heard: [NodeID: UInt64]) -> UInt64? {
         guard copy != .needsNewIdentity else { return UInt64.random(in: 1 ... .max) }
         if let known = ([stored] + peers.compactMap { heard[$0] }).first(where: { $0 != 0 }) { return known }

@@ -19,7 +19,7 @@ package struct MapPoller {
     private var read: MapRead?
 
     private static let interval: TimeSpan = .milliseconds(1_000)
-    /// The shorter interval used until a map is found: a node that has just started may be behind, and a new cluster has no map yet.
+    /// The poll interval until a map is found. It is short, since a restarted node may be outdated, and a new cluster has no map yet.
     private static let startupPollInterval: TimeSpan = .milliseconds(100)
 
     package init(beginningWith initialMap: ClusterMap) { self.initialMap = initialMap }
@@ -37,7 +37,7 @@ package struct MapPoller {
         case .needsQuery?: return query(current)
         case .done(let map?)?: return finishPoll(map)
         case _ where current.isLocal: return query(MapRead(knownMap: knownMap, isLocal: false))
-        // A group that was bootstrapped again is also empty. The node with the newest copy must fill it, or the cluster loses its splits.
+        // Leave an empty map to a peer with a newer copy. If the map was lost, writing an older copy would drop the latest splits.
         case .done(nil)? where peerEpoch > newestMap.epoch: return finishPoll(nil)
         case .done(nil)?: return .execute(MapRows.compareAndSwapCommand(of: nil, with: newestMap), isLocal: false)
         case nil: return finishPoll(nil)

@@ -67,7 +67,7 @@ struct MapTable: Sendable {
     func setDirectory(_ id: String, of node: NodeID) async throws(ExitFailure) { try await set(MapRows.directoryKey(of: node), to: id) }
 
     /// Reads the rows that hold the `ACLUserChanges` and the `ClusterProtection`.
-    func access(isLocal: Bool) async throws(ExitFailure) -> (users: String?, protection: String?) {
+    func readAccessRows(isLocal: Bool) async throws(ExitFailure) -> (users: String?, protection: String?) {
         let values = try await values(of: [Self.usersKey, Self.protectionKey], isLocal: isLocal)
         return (values[Self.usersKey], values[Self.protectionKey])
     }

@@ -28,8 +28,8 @@ struct NodeConfiguration: Sendable {
         try checkEditsFitMap()
     }
 
-    /// Throws if the file's edits conflict with the map's shards. A shard that an outdated file brings back would start empty, and serve
-    /// keys that live elsewhere. Nodes also do not compare the ranges of shards that were added later.
+    /// Throws if the edits of the cluster file conflict with the map's shards. If an outdated file brought a shard back, that shard would
+    /// start empty, and serve keys that live elsewhere. Peers would not notice a wrong range of a shard that was added later either.
     private func checkEditsFitMap() throws(ExitFailure) {
         guard let map = copy?.map, map.epoch > ClusterMap.firstEpoch, rows != map.rows,
             let agreed = try? map.rows.cluster(source: "the map"),
@@ -50,8 +50,8 @@ struct NodeConfiguration: Sendable {
             "\(shard.name) has a replica here, and may have keys: take its removed: out of this node's file, and let decree apply write it")
     }
 
-    /// Returns a message if `map` has a split or merge that this node's configuration lacks. That can happen in a restored cluster, which
-    /// starts at the map's first epoch: nodes store that epoch, but do not adopt it.
+    /// Returns a message if `map` has a split or merge that this node's configuration lacks. That can happen in a restored cluster: its map
+    /// restarts at the first epoch, and a map at that epoch never overrides a node's cluster file.
     func missingSplitOrMergeMessage(of map: ClusterMap) -> String? {
         guard rows != map.rows, let agreed = try? map.rows.cluster(source: "the map") else { return nil }
         let own = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
@@ -66,9 +66,9 @@ struct NodeConfiguration: Sendable {
     }
 
     /// The cluster file as `DECREE CONFIG` shows it.
-    var text: String { file.redactedText(with: rows) }
+    var redactedText: String { file.redactedText(with: rows) }
 
-    /// The map that this node writes into an empty map table. If the cluster's map was lost, this is the node's copy.
+    /// The map that this node writes if the map's table is empty: its own copy if the map was lost, or else one made from its cluster file.
     var firstMap: ClusterMap {
         if let map = copy?.map, map.epoch > ClusterMap.firstEpoch { map } else { ClusterMap(epoch: ClusterMap.firstEpoch, rows: rows) }
     }
@@ -84,7 +84,7 @@ struct NodeConfiguration: Sendable {
             throw .configuration(problem)
         }
         for (_, address, networkProtocol) in next.ports {
-            // The node holds this port itself, so only the host can be tested.
+            // If this node already listens on the port, binding it would fail. So test only the host, with port 0.
             let isHeld = ports.contains { $0.address.port == address.port && $0.networkProtocol == networkProtocol }
             if isHeld, ports.contains(where: { $0.address == address }) { continue }
             guard let problem = PortCheck.problem(with: isHeld ? Address(host: address.host, port: 0) : address, networkProtocol) else {

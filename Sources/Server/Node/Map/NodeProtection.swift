@@ -3,7 +3,7 @@ import DecreeGateway
 import Foundation
 import Logging
 
-/// A node's side of the map's `ClusterProtection`: what the node must write there, and whether it must refuse all clients.
+/// One node's state for `ClusterProtection`. It decides what the node writes into that record, and whether it must refuse all clients.
 struct NodeProtection {
     static let lockOutReason: String =
         "this node's files let everybody in, but its cluster is protected: give it the other nodes' users, or restart it with their tls"
@@ -12,11 +12,11 @@ struct NodeProtection {
     private let markers: ProtectionMarkers
     private let log: Logger
     private(set) var isProtected: Bool = false
-    /// Whether the node is about to restart with `clients: certified`. Until then it must admit `decree apply`, which requests the restart.
+    /// Whether the node is about to restart with `clients: certified`. Until then it must admit `decree apply`, which triggers the restart.
     var awaitsRestart: Bool = false
     /// Whether the node has no peers. It then decides by itself, and need not wait for the map.
     var isAlone: Bool
-    /// Whether the node was protected, and has not yet told the map otherwise.
+    /// Whether the node has been protected, and has not yet recorded in the map that its protection was removed.
     private var wasProtected: Bool
     /// Whether the cluster's protection is in force, as last read from the map.
     private var isInForce: Bool
@@ -42,20 +42,20 @@ struct NodeProtection {
         self.isProtected = isProtected
         guard isProtected else { return }
         wasProtected = true
-        record(.nodeProtection, true)
+        setMarker(.nodeProtection, true)
     }
 
-    /// Decodes the map's row. A map that was bootstrapped again has no row, so the node's copy is used instead.
-    func decoded(_ row: String?) -> ClusterProtection {
+    /// Decodes the map's protection row. A map that was lost and bootstrapped again has no such row, so the last known state is used.
+    func decodeRecord(_ row: String?) -> ClusterProtection {
         row.flatMap { try? JSONDecoder().decode(ClusterProtection.self, from: Data($0.utf8)) } ?? ClusterProtection(isInForce: isInForce)
     }
 
-    /// Returns `found`, updated with this node's state. `all` lists the names of the cluster's nodes.
+    /// Returns the record `found`, updated with whether this node is protected. `all` lists the names of the cluster's nodes.
     func updating(_ found: ClusterProtection, of all: [String]) -> ClusterProtection {
         isProtected ? found.adding(node, of: all) : wasProtected ? found.markingUnprotected(node, of: all) : found
     }
 
-    /// Whether `follow` would change nothing.
+    /// Whether the node's state already agrees with `found`, so that `follow` would change nothing.
     func isCurrent(with found: ClusterProtection) -> Bool { isInForce == found.isInForce && wasProtected == isProtected }
 
     /// Adopts a record from the map that already reflects this node's state.
@@ -63,11 +63,11 @@ struct NodeProtection {
         guard !isCurrent(with: agreed) else { return }
         isInForce = agreed.isInForce
         wasProtected = isProtected
-        record(.clusterProtection, isInForce)
-        record(.nodeProtection, wasProtected)
+        setMarker(.clusterProtection, isInForce)
+        setMarker(.nodeProtection, wasProtected)
     }
 
-    private func record(_ kind: ProtectionMarkers.Kind, _ isInForce: Bool) {
+    private func setMarker(_ kind: ProtectionMarkers.Kind, _ isInForce: Bool) {
         do { try markers.record(kind, isInForce: isInForce) } catch { log.error("\(ProtectionMarkers.markerWriteFailureText): \(error)") }
     }
 }

@@ -13,9 +13,8 @@ package struct NodeRecovery {
 
     private let configuration: NodeConfiguration
 
-    /// The name prefix of the directory that keeps the files from before a recovery.
     static let oldFilesFolderPrefix: String = "before-recovery."
-    /// How far a recovery advances the epoch. The lost nodes may have seen later epochs, and would ignore their removal in an earlier one.
+    /// How far a recovery advances the map's epoch. The lost nodes may have seen later epochs, and would ignore a map with a lower one.
     static let recoveryEpochIncrement: Int = 1000
     private static let (unfinishedFolder, committedFolder): (String, String) = ("recovery.part", ReplicaPaths.committedRecoveryFolder)
 
@@ -36,7 +35,7 @@ package struct NodeRecovery {
         try Self.makeDirectory("\(work)/new/\(map)")
         try Self.makeDirectory("\(work)/former")
         let epoch = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.recoveryEpochIncrement
-        // Leave the node's cluster file unchanged: it lists the nodes with which the cluster can grow again.
+        // Change only the map. The cluster file keeps listing the lost nodes, so that the cluster can grow back from it.
         try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows, isRecovered: true).write("\(work)/new")
         try Self.sync("\(work)/new/\(map)")
         try Self.move(work, to: "\(directory)/\(Self.committedFolder)")

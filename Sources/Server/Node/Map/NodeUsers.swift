@@ -14,7 +14,7 @@ import NIOCore
 /// A node's users: those in its files, plus the ACL changes stored in the map. The node keeps a copy of the changes for its next start.
 actor NodeUsers {
     private let path: String
-    private let version: UsersVersion
+    private let versionFile: UsersVersion
     private let runtime: NodeRuntimeHandle
     private var passwordGuard: PasswordGuard
     private let protections: ProtectionMarkers
@@ -22,12 +22,12 @@ actor NodeUsers {
     private let log: Logger
     private var files: Users
     private var changes: ACLUserChanges
-    /// Whether the node does not know the map's users yet. The gateway waits meanwhile.
+    /// Whether the node has yet to read the users that are stored in the cluster map. The gateway holds commands back meanwhile.
     private var isNew: Bool
-    /// Whether the node has only its cluster file, which may name removed shards. The gateway waits for this too.
+    /// Whether the node knows only its cluster file, which may still list removed shards. The gateway holds commands back meanwhile.
     private var awaitsShards: Bool
-    /// Whether the gateway waits for the map, up to `protectionWaitMax`, because the cluster may have gained users while this open node was
-    /// down.
+    /// Whether the gateway holds commands back until the map is read, for at most `protectionWaitMax`. This node requires no login, but the
+    /// cluster may have gained users while the node was down.
     private var awaitsProtection: Bool
     private var lacksLocalCopy: Bool
     private var wasLockedOut: Bool = false
@@ -35,9 +35,9 @@ actor NodeUsers {
     private(set) var needsRestartForCertificates: Bool = false
 
     static let restartForCertificatesText: String = "clients need no certificate until this node restarts: restart it, or run decree apply"
-    /// Limit on compare-and-swap attempts, which can lose to other nodes' requests.
+    /// The maximum number of compare-and-swap attempts for one ACL change. An attempt fails if another node writes first.
     private static let attemptsMax: Int = 20
-    /// How long a node without a password waits for the map. After that it serves without it.
+    /// How long a node that requires no password waits for the cluster map before it serves clients anyway.
     private static let protectionWaitMax: Duration = .seconds(1)
 
     init(
@@ -47,7 +47,7 @@ actor NodeUsers {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
-        version = UsersVersion(in: directory)
+        versionFile = UsersVersion(in: directory)
         protections = ProtectionMarkers(directory: directory)
         lacksLocalCopy = !FileLookup.mayExist(path)
         self.runtime = runtime
@@ -61,31 +61,34 @@ actor NodeUsers {
 
     static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
 
-    /// Whether the node has never seen the map's users. A node from an earlier release has a copy of the map, but none of the users.
+    /// Whether the node has never read the users that are stored in the map. `hasMap` counts as having read them, since a node of an
+    /// earlier release keeps a copy of the map, but no copy of the users.
     static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileLookup.mayExist(path(directory)) }
 
     /// Reads the node's copy of the ACL changes, or else those in its replica of the map. Returns nil if there is no copy and the replica
     /// can't be read; the replica reports that error itself.
-    static func copy(in directory: String) throws(ExitFailure) -> ACLUserChanges? {
+    static func readStoredChanges(in directory: String) throws(ExitFailure) -> ACLUserChanges? {
         guard FileLookup.mayExist(path(directory)) else { return try? readChangesFromMapReplica(in: directory) }
         guard FileManager.default.contents(atPath: path(directory)) != nil else { throw OutputFile.failure("read", path(directory)) }
-        guard let text = try? FileText.read(path(directory)), ChecksummedJSON.isIntact(text.utf8), let copy = decoded(text) else {
+        guard let text = try? FileText.read(path(directory)), ChecksummedJSON.isIntact(text.utf8), let copy = decodeChanges(text) else {
             throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or rename it")
         }
         return copy
     }
 
-    /// Reads the ACL changes from the node's replica of the map. The copy may have been lost, and the files alone may admit everybody.
+    /// Reads the ACL changes from the node's replica of the map. This is the fallback for a lost copy: without the changes, the users from
+    /// the files might admit everybody.
     private static func readChangesFromMapReplica(in directory: String) throws -> ACLUserChanges {
         let folder = "\(directory)/\(ReplicaPaths.mapFolder)"
         guard ReplicaPaths.isReplica(folder) else { return ACLUserChanges() }
         let replica = try StoredReplica(directory: folder)
         var texts = try StoredACLUsers.json(inClusterMapTable: replica.tablePath).map { [$0] } ?? []
         try replica.log.forEachEntryBatch(after: try replica.table().appliedUpTo) { texts += StoredACLUsers.jsonWriteAttempts(in: $0) }
-        return texts.compactMap(decoded).reduce(ACLUserChanges()) { $1.version > $0.version ? $1 : $0 }
+        return texts.compactMap(decodeChanges).reduce(ACLUserChanges()) { $1.version > $0.version ? $1 : $0 }
     }
 
-    /// Gives the current users to the gateway. They are queued on the event loop before another call can change them, so the newest win.
+    /// Passes the current users to the gateway. There is no suspension between reading the users and queuing them on the event loop, so the
+    /// gateway always ends up with the newest ones.
     private func pushUsersToGateway() async {
         guard !isNew else { return }
         let isLockedOut = isLockedOut
@@ -98,7 +101,7 @@ actor NodeUsers {
 
     func shardsBecameKnown() async { if exchange(&awaitsShards, with: false) { await pushUsersToGateway() } }
 
-    /// Polls the map once a second, until the task is cancelled. A notice from the node that made a change usually arrives sooner.
+    /// Polls the map for changed users once a second, until the task is cancelled. A notice from the changing node usually comes sooner.
     func watch() async {
         async let _: Void = endProtectionWaitAfterTimeout()
         await pushUsersToGateway()
@@ -114,17 +117,17 @@ actor NodeUsers {
         await pushUsersToGateway()
     }
 
-    /// Syncs the users and the protection with the map. Returns false if the map has to be read again.
+    /// Synchronizes the ACL changes and the `ClusterProtection` with the map. Returns false if the map has to be read again.
     private func refresh(isLocal: Bool) async -> Bool {
         let table = MapTable(runtime)
-        guard let (stored, protectionRow) = try? await table.access(isLocal: isLocal) else { return false }
+        guard let (stored, protectionRow) = try? await table.readAccessRows(isLocal: isLocal) else { return false }
         if let stored { await applyStoredChanges(stored) }
-        // A map that was bootstrapped again lacks the changes. Write them back, or new nodes would not get them.
+        // A map that was lost and bootstrapped again lacks the ACL changes. Write them back, so that new nodes get them.
         if stored == nil, !isLocal, changes.version > 0 {
             guard case .success = await table.replace(row: MapTable.usersKey, nil, with: JSONText.of(changes)) else { return false }
         }
-        // Update the file rules on which the changes are based. If this write fails, the next poll tries again.
-        if let stored, let running = await liveNodesIfMajority(), Self.decoded(stored) == changes,
+        // Record this node's user lines in the ACL changes, which are based on those lines. If the write fails, the next poll retries.
+        if let stored, let running = await liveNodesIfMajority(), Self.decodeChanges(stored) == changes,
             let next = changes.updatingBases(from: files, at: protection.node, of: running).map(JSONText.of),
             case .success(true) = await table.replace(row: MapTable.usersKey, stored, with: next)
         {
@@ -146,11 +149,11 @@ actor NodeUsers {
         return 2 * running.count > all.count ? running.map(\.name) : nil
     }
 
-    /// Writes this node's state into the map's row, and adopts the result. Returns false if the row must be read again.
+    /// Records in the map whether this node is protected, and adopts the updated record. Returns false if `row` must be read again.
     private func reconcile(onProtection row: String?, isLocal: Bool) async -> Bool {
-        let found = protection.decoded(row)
+        let found = protection.decodeRecord(row)
         let next = protection.updating(found, of: passwordGuard.cluster.nodes.map(\.name))
-        // A local replica may be behind, so only the leader's row changes anything.
+        // A row from the local replica may be stale, so never act on it. Return false if acting is needed, so that the leader is asked.
         guard !isLocal else { return next == found && protection.isCurrent(with: found) }
         guard next != found else {
             protection.follow(found)
@@ -158,18 +161,18 @@ actor NodeUsers {
         }
         let wasProtected = protection.isProtected
         switch await MapTable(runtime).replace(row: MapTable.protectionKey, row, with: JSONText.of(next)) {
-        // The node is protected, or was opened on purpose, so it may serve even if the map can't be written.
+        // Carry on although the map can't be written: the node either is protected, or had its protection removed on purpose.
         case .failure: return true
         case .success(false): return false
         case .success(true):
-            // The files may have changed during the write.
+            // Skip this if a reload of the files changed the node's protection during the write.
             if protection.isProtected == wasProtected { protection.follow(next) }
             await runtime.notifyPeers(.users)
             return true
         }
     }
 
-    /// Throws if the node now refuses all clients. It may have admitted the caller before it knew the map.
+    /// Throws if the node now refuses all clients. The calling client may have been admitted before the node had read the map.
     func checkClientsAreAdmitted() async throws(ExitFailure) {
         if isNew || awaitsProtection { _ = await refresh(isLocal: false) }
         if isLockedOut { throw .configuration(NodeProtection.lockOutReason) }
@@ -180,38 +183,38 @@ actor NodeUsers {
         protection.isAlone = cluster.nodes.count == 1
     }
 
-    /// Throws if the node's users must not serve at the addresses of `cluster`.
-    func check(_ cluster: ClusterDescription) throws(ExitFailure) {
+    /// Throws if the current users would leave the addresses of `cluster` open to everybody by accident.
+    func checkCanServe(_ cluster: ClusterDescription) throws(ExitFailure) {
         try PasswordGuard(cluster, login: passwordGuard.login).checkRunning(with: files, users: changes.applied(to: files))
     }
 
-    /// Throws if `next` must not replace the users from the previous files.
-    func check(files next: Users) throws(ExitFailure) {
+    /// Throws if `next`, the users from the reloaded files, would drop the node's password by accident.
+    func checkCanReload(files next: Users) throws(ExitFailure) {
         let users = changes.applied(to: next)
         if let refusal = passwordGuard.refusal(ofChangeTo: users, from: changes.applied(to: files)) { throw .configuration(refusal) }
         try protections.checkUsers(files: next, users: users, hasHadUsers: files.restrictsAnybody)
         try passwordGuard.checkRunning(with: next, users: users)
     }
 
-    /// Throws if the node must not restart with these files.
-    func check(files next: Users, of cluster: ClusterDescription) throws(ExitFailure) {
-        try check(files: next)
+    /// Throws if a restart with the users `next` and with `cluster` would drop the node's password or TLS protection by accident.
+    func checkCanRestart(files next: Users, of cluster: ClusterDescription) throws(ExitFailure) {
+        try checkCanReload(files: next)
         let users = changes.applied(to: next)
         try protections.checkEncryption(cluster.encryption, users: users)
         try PasswordGuard(cluster, login: passwordGuard.login).checkRunning(with: next, users: users)
     }
 
-    /// Records whether the cluster file requires client certificates, even if its users are refused afterwards.
+    /// Records whether the reloaded cluster file requires client certificates. This is independent of whether its users are accepted.
     func recordCertificateRequirement(needsClientCertificates: Bool) {
         needsRestartForCertificates = needsClientCertificates && !passwordGuard.cluster.needsClientCertificates
         if needsRestartForCertificates { log.warning("\(Self.restartForCertificatesText)") }
     }
 
-    /// - Parameter needsClientCertificates: the files' setting. It takes effect at the next restart, which `decree apply` must be able to
-    /// request.
+    /// Switches to the users from the reloaded files. `needsClientCertificates` is the files' setting. It takes effect only at the next
+    /// restart, and `decree apply` must still be able to connect and request that restart.
     func use(files: Users, needsClientCertificates: Bool) async throws(ExitFailure) {
-        try check(files: files)
-        // The node requires no certificate until it restarts, so this setting must not end a lock-out.
+        try checkCanReload(files: files)
+        // If the node already refuses all clients, it must go on doing so: certificates are not required until the restart.
         protection.awaitsRestart = needsClientCertificates && !isLockedOut
         self.files = files
         protection.use(isProtected: !files.allowsAnonymousFullAccess || passwordGuard.cluster.needsClientCertificates)
@@ -224,9 +227,9 @@ actor NodeUsers {
         log.warning("what ACL SETUSER or DELUSER has changed overrides the files for \(names), until ACL LOAD")
     }
 
-    /// Applies and stores the map's ACL changes, unless they are not newer than the node's copy.
+    /// Applies the ACL changes from the map, and saves a local copy. Does nothing if the node's copy is already up to date.
     private func applyStoredChanges(_ stored: String) async {
-        guard let next = Self.decoded(stored), next.version > changes.version || lacksLocalCopy else { return }
+        guard let next = Self.decodeChanges(stored), next.version > changes.version || lacksLocalCopy else { return }
         lacksLocalCopy = false
         changes = next
         log.notice("the users have been changed by an ACL command")
@@ -234,17 +237,19 @@ actor NodeUsers {
             let file = try OutputFile(path, mode: 0o600)
             try file.write(Array(ChecksummedJSON.adding(to: stored).utf8))
             try file.finish()
-            try version.record(next.version)
+            try versionFile.record(next.version)
         } catch { log.error("after a restart this node would use outdated users until it reads the map: \(error)") }
         await pushUsersToGateway()
     }
 
-    private static func decoded(_ text: String) -> ACLUserChanges? { try? JSONDecoder().decode(ACLUserChanges.self, from: Data(text.utf8)) }
+    private static func decodeChanges(_ text: String) -> ACLUserChanges? {
+        try? JSONDecoder().decode(ACLUserChanges.self, from: Data(text.utf8))
+    }
 
     /// Handles a request to change the users. A nil request only reads the map again.
     func reply(to request: UsersRequest?) async -> AdministrationReply {
         guard let request else { return await refresh(isLocal: false) ? .done : .refused("UNAVAILABLE the map does not answer") }
-        // A new node authenticated the client against its files alone. If the map has ACL changes, make the client retry.
+        // A new node has authenticated this client without the map's ACL changes. If there are any, make the client retry.
         if isNew, await !refresh(isLocal: false) || changes.version > 0 {
             return .refused("TRYAGAIN this node has only just loaded its users")
         }
@@ -252,7 +257,7 @@ actor NodeUsers {
         let table = MapTable(runtime)
         for _ in 0..<Self.attemptsMax {
             let stored: String?
-            do { stored = try await table.access(isLocal: false).users } catch { return .refused("UNAVAILABLE \(error)") }
+            do { stored = try await table.readAccessRows(isLocal: false).users } catch { return .refused("UNAVAILABLE \(error)") }
             if let stored { await applyStoredChanges(stored) }
             if request == .reloadFromFiles, let refusal = passwordGuard.refusal(ofLoading: files, over: changes.applied(to: files)) {
                 return .refused(refusal)

@@ -38,16 +38,16 @@ package struct PasswordGuard: Sendable {
         }
     }
 
-    /// Why the node refuses changed files that would give it the users `next`, or nil if it accepts them. This also applies on loopback,
-    /// since the same files may be about to give the node other addresses.
+    /// Why the node refuses to change its users to `next`, or nil if it accepts them. Even a node that listens only on loopback refuses,
+    /// since the same change of the files may be about to give it other addresses.
     package func refusal(ofChangeTo next: Users, from current: Users) -> String? {
         guard dropsPassword(next, over: current) else { return nil }
         return "the node's files have lost its password, so everybody could read and write: add 'users: |' and below it "
             + "'user default on password-env=DECREE_PASSWORD ~* &* +@all' to each cluster file, or start the node with --no-password"
     }
 
-    /// Whether `next` would drop a single node's password. Unlike a node with a cluster file, a single node needs `--no-password` for that,
-    /// even if its files say `nopass`.
+    /// Whether `next` would drop the password of a node that runs without `--config`. Such a node needs `--no-password` for that, even if
+    /// its files say `nopass`.
     private func dropsPassword(_ next: Users, over current: Users) -> Bool {
         login == .requiresPassword && current.needsLogin && !next.needsLogin && !cluster.needsClientCertificates
     }

@@ -13,7 +13,7 @@ struct ProtectionMarkers: Sendable {
         case users = "had-users"
         case encryption = "had-tls"
         case clientCertificates = "had-client-certificates"
-        /// `NodeProtection` manages this marker and the next.
+        /// This node is protected, in the sense of `ClusterProtection`. `NodeProtection` manages this marker and the next.
         case nodeProtection = "node-was-protected"
         case clusterProtection = "cluster-is-protected"
     }
@@ -22,9 +22,9 @@ struct ProtectionMarkers: Sendable {
 
     let directory: String
 
-    /// Throws if the node would lose its users although its files do not explicitly allow open access. `users` is `files` plus the changes
-    /// made with `ACL SETUSER`.
-    /// - Parameter hasHadUsers: what a running node remembers, in case writing the record failed.
+    /// Throws if the node had users before, and would now be open although its files do not explicitly allow that. `users` is `files` plus
+    /// the changes made with `ACL SETUSER`.
+    /// - Parameter hasHadUsers: whether the running node remembers having had users, in case writing the marker failed.
     func checkUsers(files: Users, users: Users, hasHadUsers: Bool = false) throws(ExitFailure) {
         guard files.hasNoConfiguredUsers, !users.needsLogin, hasHadUsers || has(.users) else { return }
         throw refusal(

@@ -13,20 +13,22 @@ struct SecondCluster {
     private let configuration: NodeConfiguration
     private let caller: UnknownCaller
 
-    /// Returns nil if the caller proves nothing: it may be about to be added, or was left behind on purpose. `ledgers` are this node's.
+    /// Returns nil unless the unknown `caller` proves that this node formed a second cluster. The caller may instead be about to join, or
+    /// have been left out on purpose. `ledgers` are this node's.
     init?(shownBy caller: UnknownCaller, _ configuration: NodeConfiguration, ledgers: [LedgerState]) {
         let wasMember = ledgers.contains { $0.configurations.contains { $0.configuration.member(caller.node) != nil } }
         guard !wasMember, !Self.isKnownNode(caller.node, configuration.rows) else { return nil }
         let isAlone = configuration.cluster.nodes.count == 1
         if caller.cluster != 0, caller.cluster == caller.ownCluster {
-            // A cluster can't grow without its only node, but can without one of several. So a single node's directory must be an old copy.
+            // The caller belongs to this cluster. With several nodes, the others may have added it without this node. A single node would
+            // have added it itself, so its directory must be an old copy.
             guard isAlone else { return nil }
         } else if ledgers.contains(where: { $0.origin != .empty }) {
             return nil
         } else if isAlone {
             guard caller.cluster != 0 || caller.mapEpoch > ClusterMap.firstEpoch else { return nil }
         } else {
-            // At its first epoch, the caller's cluster has never grown. So this node's file is not an outdated file of that cluster.
+            // If the caller's map is at its first epoch, its cluster has never grown, so this node's file can't predate any growth.
             guard caller.mapEpoch != ClusterMap.firstEpoch else { return nil }
             guard caller.cluster != 0, caller.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
                 return nil
@@ -37,7 +39,7 @@ struct SecondCluster {
         self.caller = caller
     }
 
-    /// Whether any replica is a founding member. Only their ledgers say whether a group was restored: a later node founded no group.
+    /// Whether any local replica took part in its group's bootstrap. Only such a replica's ledger says whether the group was restored.
     private static func hasFoundingMember(in directory: String) -> Bool {
         ((try? ReplicaPaths.all(in: directory)) ?? []).contains { (try? StoredReplica(directory: $0))?.isVotingBootstrapMember == true }
     }

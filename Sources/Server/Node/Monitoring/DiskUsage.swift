@@ -62,7 +62,7 @@ final class DiskUsage: Sendable {
         let replicas = Dictionary(uniqueKeysWithValues: shardNames.map { ($0, ReplicaSizes(of: "\(directory)/\($0)", fileSystem)) })
         var sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory), readers: self.sizes.readers)
         for shard in sizes.readers.update(at: replicas.mapValues(\.oversizedWALBytesByPath), holders: fileSystem.lockHolders) {
-            NodeLog.of(shard, log).warning("\(sizes.readers.byShard[shard] ?? ""): end that query before the disk is full")
+            NodeLog.forShard(shard, log).warning("\(sizes.readers.byShard[shard] ?? ""): end that query before the disk is full")
         }
         state.withLock { $0 = State(sizes: sizes, nextScan: .now() + .milliseconds(20 * shardNames.count)) }
     }

@@ -1,10 +1,10 @@
 package import DecreeStatus
 
-/// Decides `/in-service`. An orchestrator uses this one answer for two questions: whether to send clients to this node, and whether it may
+/// Decides the answer to `/in-service`. An orchestrator uses that answer for two purposes: to send clients to this node, and to go on to
 /// stop the next node.
 ///
-/// A problem that all nodes share must not fail the check, or no node would get clients. So a lost shard does not count. For the same
-/// reason, a replica must catch up only after a start or a partition: overload, a split or a membership change can make all nodes lag.
+/// A problem that all nodes share must not fail the check, or no node would get clients. So a lost shard does not count. Likewise, a
+/// lagging replica counts only after a start or a partition, since overload, a split or a membership change can make all nodes lag.
 package struct InServiceCheck {
     /// How long a node waits for peers and leaders, which may be down for good. Kubernetes caches a pod's former address for 30 s.
     private static let peerWaitSeconds: Int64 = 60
@@ -15,7 +15,6 @@ package struct InServiceCheck {
     private var awaitedPeers: [String]?
     /// The groups whose replicas have yet to catch up. Nil means all.
     private var awaitedGroups: Set<String>?
-    /// The uptime at which each group was last seen to work.
     private var lastWorkingUptimeByGroup: [String: Int64] = [:]
 
     package init() {}
@@ -23,7 +22,8 @@ package struct InServiceCheck {
     /// Why the node is out of service. Empty if it is in service.
     package mutating func blockers(_ status: StatusDocument, _ gaps: Readiness.Failures) -> [String] {
         let groups = status.shards + [status.map?.replica].compactMap(\.self)
-        // Also require a known leader, since test reads miss the map and shards whose keys are elsewhere. Non-members never know one.
+        // A group works if its test read succeeded and its leader is known. Test reads alone would miss the map, and shards whose keys are
+        // elsewhere. A non-member never knows the leader, so it is exempt.
         let working = Set<String>(groups.filter { $0.leader != nil || $0.role == "stranger" }.map(\.name))
             .subtracting(gaps.shards.map(\.name))
         for name in working { lastWorkingUptimeByGroup[name] = status.uptimeSeconds }
@@ -34,11 +34,11 @@ package struct InServiceCheck {
         let isCutOff = !gaps.shards.isEmpty && (isInMinority || gaps.shards.count == status.shards.count)
         if isCutOff || gaps.awaitsUsers {
             awaitedGroups = nil
-            return gaps.lines
+            return gaps.messages
         }
 
         var blockers: [String] = []
-        // Wait for the map, since the node's own cluster file may omit replicas that the cluster counts on.
+        // Wait for the map, since the node's own cluster file may omit replicas that the cluster expects this node to have.
         if let map = status.map, map.epoch == 0 { blockers.append(map.difference ?? "this node does not have the map yet") }
         // Wait for connections to all peers. Otherwise, if another node stopped now, the remaining two might not reach each other.
         for peer in awaitedPeers ?? [] where status.uptimeSeconds < Self.peerWaitSeconds {
@@ -48,7 +48,7 @@ package struct InServiceCheck {
         for group in groups where awaitedGroups?.contains(group.name) != false || group.olderCopy != nil {
             guard let unreadinessReason = Self.unreadinessReason(of: group, status) else { continue }
             behind.insert(group.name)
-            // During an election, which every membership change causes, a group briefly looks lost. A missing vote must still block then.
+            // A group that worked recently may just be holding an election, as after a membership change. So still wait for the replica.
             let mayWork = status.uptimeSeconds - lastWorkingUptimeByGroup[group.name, default: 0] < Self.peerWaitSeconds
             let votesInUnreachableShard = gaps.shards.contains { $0.name == group.name } && Self.isFullVoter(group, status)
             if mayWork, !votesInUnreachableShard { blockers.append("\(group.name): \(unreadinessReason)") }
@@ -69,7 +69,7 @@ package struct InServiceCheck {
         return isFullVoter(group, status) ? nil : "this replica does not vote yet, or a change of members is under way"
     }
 
-    /// Whether this node's replica votes on all open slots, and would after a restart.
+    /// Whether this node's replica is a voter for all undecided slots, and would still be one after a restart.
     private static func isFullVoter(_ group: StatusDocument.Shard, _ status: StatusDocument) -> Bool {
         guard group.role != "stranger", group.isConfigurationPending != true, group.isConfigurationStored != false else { return false }
         // Compare incarnations. `voters` has only names, so it still lists a node that has lost its voting replica.

@@ -7,8 +7,8 @@ package struct LongReaders: Sendable {
 
     /// A description of the long readers, by shard name.
     package private(set) var byShard: [String: String] = [:]
-    /// The readers of each file at the previous scan. Most queries finish before the next one.
-    private var holders: [String: [LockHolder]] = [:]
+    /// The readers of each file at the previous scan. A reader that is still there at the next scan counts as long.
+    private var readersByPath: [String: [LockHolder]] = [:]
 
     package init() {}
 
@@ -18,8 +18,8 @@ package struct LongReaders: Sendable {
         for (shard, logs) in longLogs {
             let sentences = logs.sorted { $0.key < $1.key }.compactMap { path, byteCount -> String? in
                 let present = find(path)
-                holders[path] = present
-                guard let earlier = former.holders[path] else { return nil }
+                readersByPath[path] = present
+                guard let earlier = former.readersByPath[path] else { return nil }
                 let names = present.filter(earlier.contains).map(\.description).joined(separator: ", ")
                 guard !names.isEmpty || present.isEmpty && earlier.isEmpty && byteCount >= Self.assumedReaderWALBytes else { return nil }
                 return "\(names.isEmpty ? "some reader" : names) keeps a transaction open on \(path), whose -wal has \(byteCount >> 20) MiB"

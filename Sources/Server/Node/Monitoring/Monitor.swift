@@ -22,7 +22,7 @@ final class Monitor {
 
     /// The time limit for collecting a report. A node that exceeds it counts as unhealthy.
     private static let reportTimeout = TimeAmount.seconds(2)
-    /// A report is cached for this long, so many readers cost the node no more than one.
+    /// How long a report is cached, so that many HTTP clients cost the node no more than a single one.
     private static let reportCacheLifetime = TimeAmount.seconds(1)
 
     private let eventLoop: any EventLoop
@@ -53,7 +53,6 @@ final class Monitor {
         lastReportRequest = eventLoop.makeFailedFuture(ChannelError.eof)
     }
 
-    /// Starts periodic sampling.
     func start() {
         sample()
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(Int64(TrafficHistory.stepSeconds))) { [weak self] in self?.start() }
@@ -121,7 +120,7 @@ final class Monitor {
         }
     }
 
-    private static func timeText() -> String { LogLine.time().prefix(19).replacing("T", with: " ") + " UTC" }
+    private static func timeText() -> String { LogLine.timestamp().prefix(19).replacing("T", with: " ") + " UTC" }
 
     private func metrics(_ report: NodeReport) -> HTTPAnswer {
         let text = NodeMetrics.text(
@@ -152,14 +151,14 @@ final class Monitor {
 
     private func blockers(_ status: StatusDocument, _ gaps: Readiness.Failures?) -> Blockers {
         guard let gaps else { return Blockers(readinessBlockers: ["the node stops"], inServiceBlockers: ["the node stops"]) }
-        return Blockers(readinessBlockers: gaps.lines, inServiceBlockers: inServiceCheck.blockers(status, gaps))
+        return Blockers(readinessBlockers: gaps.messages, inServiceBlockers: inServiceCheck.blockers(status, gaps))
     }
 
     private func document(_ report: NodeReport) -> NodeDocument {
         NodeDocument(status: redacted(report.status), traffic: history.report(shardNames: report.status.shards.map(\.name)))
     }
 
-    /// Removes key names from the status. Shard ranges stay if the reader had to log in, or if any client may query them anyway.
+    /// Removes key names from the status. The shards' key ranges stay if the HTTP port requires a login, or if they are public anyway.
     private func redacted(_ status: StatusDocument) -> StatusDocument {
         let isPublic = parts.sharedInfo.users.allowsStatusCommand(to: nil) && !cluster.needsClientCertificates
         return status.withoutKeyNames(keepingRanges: cluster.settings.monitoring == .users || isPublic)

@@ -8,7 +8,6 @@ import Synchronization
 
 /// A node's HTTP port. If the port can't be opened, the node still serves its clients.
 struct MonitoringPort {
-    /// The time between two attempts to open the port.
     private static let retryInterval = TimeAmount.seconds(10)
 
     /// How many file descriptors HTTP clients and requests to the other nodes may use.
@@ -25,7 +24,7 @@ struct MonitoringPort {
         guard let address = node.http else { return nil }
         server = HTTPServer()
         let peers = PeerNames(configuration.cluster)
-        (self.peers, access) = (peers, Self.access(parts, peers))
+        (self.peers, access) = (peers, Self.makeAccessRules(parts, peers))
         let eventLoop = server.eventLoop
         monitor = .makeBoxSendingValue(
             Monitor(cluster: configuration.cluster, node: node, parts, runtime, eventLoop: eventLoop), eventLoop: eventLoop)
@@ -34,7 +33,7 @@ struct MonitoringPort {
     }
 
     /// The port's access rules. Nodes authenticate by certificate instead of by password. Health checks need neither.
-    private static func access(_ parts: NodeContext, _ peers: PeerNames) -> HTTPAccess? {
+    private static func makeAccessRules(_ parts: NodeContext, _ peers: PeerNames) -> HTTPAccess? {
         let level = parts.groups.cluster.settings.monitoring
         guard level != .open else { return nil }
         var encrypt: HTTPAccess.Encrypt?

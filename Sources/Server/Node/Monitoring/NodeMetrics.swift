@@ -241,7 +241,6 @@ struct NodeMetrics {
     }
 
     private mutating func writePeers() {
-        /// One sample for each peer and each protocol.
         func samplePerProtocol(_ datagrams: (StatusDocument.Peer) -> UInt64, _ streams: (StatusDocument.Peer) -> UInt64) -> [MetricsText
             .Sample<Double>]
         {

@@ -13,7 +13,7 @@ struct ProcessUsage: Hashable, Sendable {
     var openFiles: Int
     var openFilesMax: Double
 
-    /// Nil if /proc can't be read.
+    /// Reads the current usage. Returns nil if /proc can't be read.
     static func read() -> ProcessUsage? {
         guard let statistics = text("/proc/self/stat"), let system = text("/proc/stat") else { return nil }
         // The program's name, in parentheses, may contain spaces. The first field after it is field 3 of proc(5).
@@ -44,7 +44,7 @@ struct ProcessUsage: Hashable, Sendable {
         return [("Server", server), ("Memory", memoryFields), ("CPU", processor)]
     }
 
-    /// The memory fields for `INFO`. They avoid `read`, whose cost grows with the number of open files.
+    /// The memory fields for `INFO`. They do not use `ProcessUsage.read`, whose cost grows with the number of open files.
     private static var memoryFields: [(String, String)] {
         let pageBytes = sysconf(Int32(_SC_PAGESIZE))
         let residentPages = text("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0

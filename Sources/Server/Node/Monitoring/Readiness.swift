@@ -2,8 +2,8 @@ import DecreePaxos
 package import DecreeSharding
 package import DecreeStatus
 
-/// Decides for `/ready` whether a node serves every key. The status can prove that the node reaches a shard, but not the opposite: another
-/// node's replica may answer, or the keys may be in another shard. So each shard that looks suspect gets a test read.
+/// Decides for `/ready` whether a node can serve every key. If the node's status looks fine for a shard, that is enough. If not, the shard
+/// gets a test read, since another node's replica may still answer, or the keys may have moved to another shard.
 package enum Readiness {
     /// What keeps a node from serving some keys.
     package struct Failures: Sendable {
@@ -16,7 +16,7 @@ package enum Readiness {
             self.awaitsUsers = awaitsUsers
         }
 
-        var lines: [String] {
+        var messages: [String] {
             shards.map { "\($0.name): \($0.suspicionReason)" }
                 + (awaitsUsers ? ["this node has yet to learn the cluster's users and shards, or its files lack the users"] : [])
         }
@@ -26,7 +26,7 @@ package enum Readiness {
 
     /// The reasons why the node might not reach each shard's leader, by shard name.
     package static func suspectShardReasons(_ status: StatusDocument, settings: ClusterSettings) -> [String: String] {
-        // A short staleness bound is meant for individual reads. A healthy cluster would exceed it now and then, so allow at least 1 s.
+        // Allow at least 1 s. A shorter `staleness` setting suits individual reads, but a healthy cluster would exceed it now and then.
         let ageMax = max(Int64(settings.stalenessMax.milliseconds), 1000)
         return status.shards.reduce(into: [:]) { $0[$1.name] = suspicionReason($1, status, ageMax: ageMax) }
     }

@@ -9,7 +9,6 @@ struct StatusPageModel: Codable, Hashable, Sendable {
         var version: String?
         /// When the node stopped answering. Nil while it answers.
         var silentSince: String?
-        /// Why the node's status could not be fetched.
         var error: String?
         var clients: Int?
         var traffic: NodeTraffic?
@@ -64,8 +63,7 @@ extension StatusPageModel {
         shards = status.shardNames.enumerated().map { ordinal, name in
             let row = status.row(ordinal)
             let leader = row.nodes.lazy.compactMap { $0.status?.shards.first }.first { $0.role == "leader" }
-            // Take the lag from the leader's view, which is consistent. The nodes report at different times, so one would always seem to
-            // lag.
+            // Use the lag that the leader reports. The nodes answer at different times, so comparing their slots would show false lag.
             let replicas = row.nodes.map { node in
                 let shard = node.status?.shards.first
                 return Replica(

@@ -58,12 +58,12 @@ final class StatusSource: NodeStatusProvider {
 
     func statusJSON(completion: @escaping (String) -> Void) {
         parts.disk.refresh()
-        gather { document, _ in completion(JSONText.of(document)) }
+        gatherStatus { document, _ in completion(JSONText.of(document)) }
     }
 
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
         parts.disk.refresh()
-        gather { [self] document, _ in completion(Self.infoSections(document) + nodeSections(document)) }
+        gatherStatus { [self] document, _ in completion(Self.infoSections(document) + nodeSections(document)) }
     }
 
     func resetStatistics() { parts.storage.keyExpiryStatistics.reset() }
@@ -106,14 +106,15 @@ final class StatusSource: NodeStatusProvider {
 
     /// Collects the status, and what else `/metrics` and the status page need.
     func report(of gateway: Gateway, completion: @escaping (NodeReport) -> Void) {
-        gather { document, loads in gateway.collectStatistics { completion(NodeReport(status: document, loads: loads, gateway: $0)) } }
+        gatherStatus { document, loads in gateway.collectStatistics { completion(NodeReport(status: document, loads: loads, gateway: $0)) }
+        }
     }
 
-    private func gather(completion: @escaping (StatusDocument, [ShardQueueLengths]) -> Void) {
+    private func gatherStatus(completion: @escaping (StatusDocument, [ShardQueueLengths]) -> Void) {
         shards.gather {
             LoopState($0)
         } completion: { [self] loops in
-            let first = loops[LoopPlacement.first]
+            let first = loops[LoopPlacement.firstLoop]
             guard let counters = first.transport else { return invariant(false, "the first loop has the transport") }
             let states = Dictionary(uniqueKeysWithValues: loops.flatMap(\.shards).map { ($0.id, $0) })
             var document = document(states, first.peers, counters)

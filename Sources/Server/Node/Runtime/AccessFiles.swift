@@ -11,7 +11,7 @@ import Foundation
 struct AccessFiles: Sendable {
     let encryption: Encryption?
     private let configurationPath: String
-    /// The files' stamps from when the node first read them, so that `watch` notices an edit made during startup.
+    /// The state of the user files when the node first read them, so that `watch` notices an edit made during startup.
     private let initialUserFileStamps: [FileStamp]
     private let initialCertificateStamps: [FileStamp]
 
@@ -57,7 +57,7 @@ struct AccessFiles: Sendable {
         return invisible.map(\.description) + ((try? UsersText(of: cluster, at: configurationPath))?.passwordWarnings ?? [])
     }
 
-    /// Refuses `true` or `false` where a path is expected, unless a file of that name exists: earlier releases advised creating one.
+    /// Throws if a path is `true`, `false` or the like. Allows it if such a file exists, since earlier releases advised creating one.
     static func refuseBooleanAsPath(_ name: String, of field: String, naming subject: String, in configurationPath: String)
         throws(ConfigurationProblem)
     {
@@ -90,7 +90,6 @@ struct AccessFiles: Sendable {
 
     // MARK: - Changes
 
-    /// The result of a reload.
     enum Change: Sendable {
         /// The cluster file was reloaded. A `users` change follows, unless the users are invalid.
         case clusterFile(needsClientCertificates: Bool)
@@ -100,7 +99,7 @@ struct AccessFiles: Sendable {
     }
 
     /// Polls the files every second, until the task is cancelled. If a file can't be read, the node keeps its previous contents.
-    /// `clusterFile` must have been taken before the node read that file.
+    /// `clusterFile` must be a stamp from before the node read the cluster file.
     func watch(since clusterFile: FileStamp, _ changed: @Sendable (Change) async -> Void) async {
         var userStamps = [clusterFile] + initialUserFileStamps
         var certificateStamps = initialCertificateStamps
@@ -126,7 +125,6 @@ struct AccessFiles: Sendable {
         }
     }
 
-    /// The paths of the users file and of the password files.
     private static func pathsOfUsers(of cluster: ClusterDescription, at configurationPath: String) -> [String] {
         var paths: [String] = []
         if case .file(let name)? = cluster.users { paths.append(Self.path(name, besides: configurationPath)) }

@@ -3,8 +3,8 @@ import Foundation
 import Logging
 import Synchronization
 
-/// Tracks the replicas that are closed until their files are checked or rebuilt, or closed for good. They reopen in the background, report
-/// their progress, and are interrupted when the node stops. Replicas are keyed by their ordinals in `NodeGroups`.
+/// Tracks the replicas that are closed, either permanently or while their files are checked or rebuilt. Checks and rebuilds run in the
+/// background, report their progress, and are interrupted when the node stops. Replicas are keyed by their ordinals in `NodeGroups`.
 final class ClosedReplicas: Sendable {
     private struct Check {
         /// The path of the replica's table when it was closed.
@@ -20,7 +20,7 @@ final class ClosedReplicas: Sendable {
     /// Files up to this size are checked and repaired during startup, which takes half a second.
     private static let startupCheckBytesMax = 16 << 20
     private static let logInterval = Duration.seconds(5)
-    /// Each check takes a core, and a cache of 32 MiB.
+    /// The maximum number of integrity checks that run in parallel. Each takes a CPU core, and a cache of 32 MiB.
     private static let concurrentChecksMax = 4
 
     private let checks = Mutex<[Int: Check]>([:])
@@ -53,7 +53,7 @@ final class ClosedReplicas: Sendable {
     /// Records that the replica is open again, or gone.
     func remove(_ ordinal: Int) { checks.withLock { $0[ordinal] = nil } }
 
-    /// Returns the integrity check handler for startup. It declines a long check or repair, and records the replica to be opened later.
+    /// Returns a handler that lets only small files be checked or repaired during startup. A larger replica is recorded, and opened later.
     func startupCheckHandler(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
             if progress.tableBytes <= Self.startupCheckBytesMax { return true }

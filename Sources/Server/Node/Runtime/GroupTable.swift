@@ -15,9 +15,9 @@ package final class GroupTable {
     var shardAccesses: [ShardAccess?] = []
     /// The groups whose replicas are closed for a table check or rebuild. Some may already be in this state at startup.
     var reopeningOrdinals: Set<Int> = []
-    /// The peers with TCP connections. Kept for replicas that are added later, since the transport reports only changes.
+    /// The peers with TCP connections. The transport reports only changes, so this is kept for replicas that are added later.
     package var connectedPeers: [NodeID]?
-    /// The state from `ShardHost.clusterMapBecameKnown`, kept for servers that start later.
+    /// Whether `ShardHost.clusterMapBecameKnown` was called. This is kept for servers that start later.
     var knowsMap = false
     var isDirectoryClaimed: Bool = false
     package weak var gateway: Gateway?
@@ -47,7 +47,7 @@ package final class GroupTable {
     /// Calls `toServer` if the group has a replica here, and otherwise passes the envelope to its `ShardAccess`.
     package func dispatch(_ envelope: Envelope, _ ordinal: Int, toServer: () -> Void) {
         guard servers[ordinal] == nil else { return toServer() }
-        // A removed or reopening group must not reply "no replica": peers bootstrap a new group once all other nodes have replied so.
+        // Stay silent for a removed or reopening group. If all other nodes answered "no replica", a peer would bootstrap a new group.
         if !groups.isRemoved(ordinal), !reopeningOrdinals.contains(ordinal) { shardAccesses[ordinal]?.received(envelope) }
     }
 

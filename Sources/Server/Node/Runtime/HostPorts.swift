@@ -15,7 +15,7 @@ package protocol ShardHostPort: AnyObject {
     /// Creates the group's server. Returns nil unless the replica's files are open.
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer?
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess
-    /// The executor that the router gets for a shard of this loop. The simulator wraps it, so that it dies with its process.
+    /// Returns the executor that the router uses for a shard of this loop. The simulator wraps it, so that a simulated crash disables it.
     func executor(for shard: ShardAccess) -> any CommandExecutor
     /// Runs `work` on the group's server, if there is one, after its pending storage completions.
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void)

@@ -1,7 +1,7 @@
 import NIOCore
 
-/// Ends the iterations of all shards on one loop together. A peer then gets the messages of all shards in one batch, and the ledger threads
-/// are woken only after the loop has done all its own work. Confined to the event loop.
+/// Runs the end-of-iteration work of all shards on one event loop together, in one *round*. A peer then gets the messages of all shards in
+/// one batch, and the ledger threads are woken only after the loop has done its own work. Confined to the event loop.
 final class IterationEndBatcher {
     private let eventLoop: NIOIsolatedEventLoop
     private var pendingShards = CircularBuffer<LoopTiming>()
@@ -16,7 +16,7 @@ final class IterationEndBatcher {
         schedule()
     }
 
-    /// Runs `work` at the end of this round, or of the next one if none is running.
+    /// Runs `work` at the end of the current round. If no round is running, it schedules one.
     func runAtEndOfRound(_ work: @escaping () -> Void) {
         followUps.append(work)
         if !isRunning { schedule() }
@@ -31,7 +31,7 @@ final class IterationEndBatcher {
     private func run() {
         isScheduled = false
         isRunning = true
-        // Fix the count first, so that a shard that is added during this loop waits for the next round.
+        // The count is read once, so a shard that is added during this loop waits for the next round.
         for _ in 0..<pendingShards.count { pendingShards.removeFirst().finishIteration() }
         isRunning = false
         while let work = followUps.popFirst() { work() }

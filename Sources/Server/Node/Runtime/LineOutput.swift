@@ -19,10 +19,9 @@ package final class LineOutput: Sendable {
 
     private struct State {
         var queuedBytes = 0
-        /// The number of lines refused because too many bytes were waiting. Until those are written, every further line is refused, so that
-        /// there is only one gap.
+        /// The number of lines that were dropped because the queue was full. Further lines are dropped until the queue has drained, so that
+        /// the output has only one gap.
         var refusedLineCount = 0
-        /// The number of lost lines that have not been reported yet.
         var lostLineCount = 0
         var lossReason = ""
         /// Whether the last line was only partly written, so that the next must begin with a line break.
@@ -79,7 +78,7 @@ package final class LineOutput: Sendable {
         if shouldReportLossNow { _ = reportLoss() }
     }
 
-    /// Reports lost lines. False if there are some, and they can't be reported yet.
+    /// Writes the line that reports lost lines, if any were lost. Returns false if that write fails.
     private func reportLoss() -> Bool {
         let (lostLineCount, lossReason) = state.withLock { ($0.lostLineCount, $0.lossReason) }
         guard lostLineCount > 0 else { return true }

@@ -7,7 +7,7 @@ import NIOCore
 
 /// Commands from the node's own process. They take the same path as clients' commands. Confined to one event loop.
 final class LocalCommands {
-    /// The limit on commands in flight: as many as 64 connections may have.
+    /// The maximum number of commands in flight. It equals the combined limit of 64 client connections.
     private static let inFlightMax = 65_536
 
     private let router: Router

@@ -7,7 +7,7 @@ import NIOCore
 package struct LoopPlacement: Sendable {
     static let allowedLoopCounts = 1...64
     /// This loop also runs the transport, and accepts clients.
-    static let first = 0
+    static let firstLoop = 0
 
     let count: Int
     /// The loop of each shard, in the cluster file's order.

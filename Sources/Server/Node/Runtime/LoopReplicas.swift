@@ -28,8 +28,8 @@ final class LoopReplicas {
     private var serverCloseTimes: [Int: Instant] = [:]
     private var accessTimings: [LoopTiming] = []
 
-    /// The node-wide limit on concurrent candidates. Each loop gets a share, but at least a few, so that one group without a quorum can't
-    /// block all others.
+    /// The node-wide limit on groups that run for election at the same time. Each event loop gets a share of at least a few, so that one
+    /// group without a quorum can't block all others.
     private static let candidatesMax: Int = 32
 
     init(_ parts: NodeContext, shards: NodeShards) {
@@ -69,7 +69,7 @@ final class LoopReplicas {
             parts.leases, timing: LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer),
             send: { [unowned transport] in transport.send($0, to: $1) },
             wake: { [unowned shards] ordinal in
-                shards.on(shards.loopIndexes[ordinal]) { owner in owner.perform(ordinal) { $0.endQuiescence() } }
+                shards.on(shards.loopIndexes[ordinal]) { owner in owner.withServer(ordinal) { $0.endQuiescence() } }
             })
     }
 
@@ -101,8 +101,8 @@ extension LoopReplicas: ShardHostPort {
             client: client, elections: elections, leases: parts.leases, ordinal: ordinal)
         shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
         publishIdentity(of: server)
-        timing.onIterationEnd = { [unowned shards] in shards.perform(ordinal) { $0.endEventLoopIteration() } }
-        timing.onDeadline = { [unowned shards] in shards.perform(ordinal) { $0.wakeTimerFired() } }
+        timing.onIterationEnd = { [unowned shards] in shards.withServer(ordinal) { $0.endEventLoopIteration() } }
+        timing.onDeadline = { [unowned shards] in shards.withServer(ordinal) { $0.wakeTimerFired() } }
         return server
     }
 
@@ -117,7 +117,7 @@ extension LoopReplicas: ShardHostPort {
 
     func executor(for shard: ShardAccess) -> any CommandExecutor { shard }
 
-    func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) { shards.perform(ordinal, work) }
+    func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) { shards.withServer(ordinal, work) }
 
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void) {
         parts.storage.addReplica(ofShard: ordinal, of: groups, isWitness: isWitness, completion: bindToLoop(completion))
@@ -131,7 +131,7 @@ extension LoopReplicas: ShardHostPort {
     }
 
     func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ReplicaReopenCause, completion: @escaping () -> Void) {
-        let log = NodeLog.of(groups.all[ordinal].name, parts.log)
+        let log = NodeLog.forShard(groups.all[ordinal].name, parts.log)
         switch cause {
         case .damage(let reason): log.error("\(reason); the replica stops, to check its files or to make them again")
         case .oversizedBatch: log.warning("the pending writes no longer fit on the disk; the replica opens again, to write them in parts")
@@ -168,13 +168,13 @@ extension LoopReplicas: ShardHostPort {
         if notice == .groupBootstrapped || notice == .joined { parts.storage.recordMembership(shard: ordinal) }
         // Log member change requests at debug level: `decree apply` sends several a second, and gets the answers directly.
         let level: Logger.Level = if case .membersWanted = notice { .debug } else { .notice }
-        NodeLog.of(server.settings.shard.name, parts.log).log(level: level, "\(NoticeText.of(notice, shards.groups.cluster))")
+        NodeLog.forShard(server.settings.shard.name, parts.log).log(level: level, "\(NoticeText.of(notice, shards.groups.cluster))")
         publishIdentity(of: server)
         shards.rolesChanged()
     }
 
     func report(_ problem: ShardProblem, of shard: ShardDescription) {
-        NodeLog.of(shard.name, parts.log).error("\(NoticeText.of(problem, shards.groups.cluster))")
+        NodeLog.forShard(shard.name, parts.log).error("\(NoticeText.of(problem, shards.groups.cluster))")
     }
 
     private func publishIdentity(of server: ShardServer) {
@@ -183,5 +183,5 @@ extension LoopReplicas: ShardHostPort {
         if id == ClusterDescription.mapID { shards.setMapGenesis(by: server.genesisChecksum) }
     }
 
-    func log(_ text: String, about shard: ShardDescription) { NodeLog.of(shard.name, parts.log).notice("\(text)") }
+    func log(_ text: String, about shard: ShardDescription) { NodeLog.forShard(shard.name, parts.log).notice("\(text)") }
 }

@@ -28,6 +28,6 @@ package struct MemoryLimit {
 
     var usableBytes: Int { min(byteCount ?? .max, Int(clamping: ProcessInfo.processInfo.physicalMemory)) }
 
-    /// The default cache size: an eighth of the limit, within bounds. Writes take up to a third, and the kernel's page cache counts too.
+    /// The default cache size: an eighth of the limit, from 16 to 256 MiB. Writes need up to a third, and the page cache counts too.
     package var defaultCacheBytes: Int { min(max((byteCount ?? .max) / 8, 16 << 20), 256 << 20) }
 }

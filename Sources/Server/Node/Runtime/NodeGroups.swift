@@ -2,12 +2,11 @@ import DecreeNodeDirectory
 package import DecreePaxos
 package import DecreeSharding
 
-/// The shards and the map, in the order in which this process learned of them. A group's ordinal and event loop never change, since leases
-/// and storage completions refer to them. A router has its own ordinals, in key order.
+/// All groups (the shards and the map), in the order in which this process learned of them. A group's index is its *ordinal*. Ordinals and
+/// event loops never change, since leases and storage completions refer to them. A router numbers shards differently, in key order.
 package struct NodeGroups: Sendable {
     package private(set) var cluster: ClusterDescription
     package private(set) var all: [ShardDescription]
-    /// The index of each group's event loop.
     private(set) var loopIndexes: [Int]
     package private(set) var ordinals: [ShardID: Int]
     let loopCount: Int
@@ -15,7 +14,7 @@ package struct NodeGroups: Sendable {
     package init(_ cluster: ClusterDescription, _ placement: LoopPlacement) {
         self.cluster = cluster
         all = cluster.shards + [cluster.map]
-        loopIndexes = placement.loopIndexes + [LoopPlacement.first]
+        loopIndexes = placement.loopIndexes + [LoopPlacement.firstLoop]
         ordinals = Dictionary(uniqueKeysWithValues: all.enumerated().map { ($1.id, $0) })
         loopCount = placement.count
     }

@@ -24,8 +24,7 @@ struct NodeLog: LogHandler {
         LineOutput.standardError.write(LogLine.of(event.level, node: label, shard: shard, event.message.description))
     }
 
-    /// Returns a logger that tags its events with the shard's name.
-    static func of(_ shard: String, _ log: Logger) -> Logger {
+    static func forShard(_ shard: String, _ log: Logger) -> Logger {
         var log = log
         log[metadataKey: shardKey] = "\(shard)"
         return log

@@ -37,7 +37,7 @@ final class NodeRuntime {
         let node = parts.node
         let log = parts.log
         let eventLoop = loop.eventLoop
-        let isFirst = loop.index == LoopPlacement.first
+        let isFirst = loop.index == LoopPlacement.firstLoop
         let shards = NodeShards(parts, loop: loop, members: allShards)
         let transport = isFirst ? Self.makeTransport(parts, shards) : nil
         roleStatusNotifier = isFirst ? parts.manager.map { RoleStatusNotifier($0, shards, eventLoop: eventLoop) } : nil
@@ -116,8 +116,8 @@ final class NodeRuntime {
     /// The peers heard from in the last five seconds, which is longer than most restarts take.
     var recentlyHeardPeers: Set<NodeID> { shards.transport?.peers(heardWithin: .seconds(5)) ?? [] }
 
-    /// Runs a test read on each shard in `suspectShardReasons`, and on each shard whose keys may still be moving to it. `completion` gets the failures,
-    /// or nil if the node is stopping.
+    /// Runs a test read on each shard in `suspectShardReasons`, and on each shard that may still be receiving moved keys. `completion` gets
+    /// the failures, or nil if the node is stopping.
     func checkReadiness(suspectShardReasons: [String: String], completion: @escaping (Readiness.Failures?) -> Void) {
         guard let router = shards.router else { return completion(nil) }
         let suspectShardReasons = suspectShardReasons.merging(
@@ -150,7 +150,7 @@ final class NodeRuntime {
         ports?.peers.usePeers(of: groups.cluster)
         gateway.pubSub?.setPeers(nodes: groups.cluster.nodes.map(\.id))
         host.prepare(groups)
-        // Publish the file now: the status already lists the new nodes, and they may fetch it.
+        // Publish the new cluster file already in this phase: the status now lists the new nodes, so they may fetch the file.
         gateway.clusterFileText = clusterFileText
     }
 
@@ -170,8 +170,8 @@ final class NodeRuntime {
         sentinel?.stop()
         let answered = ports?.clients.stop()
         shards.handOverAllLeadership { [weak self] in
-            // While clients read their last replies, leadership may have returned to this node, if the cluster file prefers it. So hand it
-            // over again, unless the stop has timed out meanwhile: a stopped shard would never answer.
+            // Hand leadership over a second time, since it may have returned to this preferred leader while clients read their last
+            // replies. Skip that if the stop has timed out meanwhile, since a stopped shard would never answer.
             answered?.assumeIsolated().whenComplete { [weak self] _ in
                 guard let self, !isStopped else { return completion() }
                 shards.handOverAllLeadership(completion: completion)

@@ -14,7 +14,6 @@ import Synchronization
 
 /// Starts, changes and stops a node's runtime from outside its event loops.
 final class NodeRuntimeHandle: Sendable {
-    /// The time limit for a whole graceful stop.
     private static let stopTimeout = TimeAmount.seconds(5)
 
     private let group: MultiThreadedEventLoopGroup
@@ -35,7 +34,7 @@ final class NodeRuntimeHandle: Sendable {
 
     var sharedInfo: SharedNodeInfo { parts.sharedInfo }
 
-    private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.first] }
+    private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.firstLoop] }
 
     /// Creates the event loops, and starts the node on them. Throws if a port can't be opened.
     static func start(
@@ -53,11 +52,11 @@ final class NodeRuntimeHandle: Sendable {
                 return NIOLoopBound(runtime, eventLoop: eventLoop)
             }
         }
-        let runtimes = try await EventLoopFuture.whenAllSucceed(made, on: loops.eventLoops[LoopPlacement.first]).get()
+        let runtimes = try await EventLoopFuture.whenAllSucceed(made, on: loops.eventLoops[LoopPlacement.firstLoop]).get()
         let handle = NodeRuntimeHandle(group: group, loops: loops, runtimes: runtimes, parts: parts)
         try await handle.use(users)?.get()
         if awaitsUsers { try await handle.first.eventLoop.submit { handle.first.value.gateway.holdCommandsUntilUsersLoad() }.get() }
-        // Even the first hello must carry the epoch: a peer that sees none may shut itself down (`SecondCluster`).
+        // Publish the map's epoch before any connection opens. A peer that is sent no epoch may shut itself down (`SecondCluster`).
         if let map {
             await handle.publish(StatusDocument.Map(epoch: map.epoch, change: map.change, difference: nil), removed: map.rows.removedNodes)
         }
@@ -95,7 +94,7 @@ final class NodeRuntimeHandle: Sendable {
         }
     }
 
-    /// Picks the loop for a request. Any loop would work, but the owner of the first key need not forward the command.
+    /// Picks the event loop for a request. Any loop would work, but the one that owns the first key's shard need not forward the command.
     private func runtime(for request: LocalCommands.Request, _ groups: NodeGroups) -> NIOLoopBound<NodeRuntime> {
         let key: [UInt8]? =
             switch request {
@@ -127,7 +126,7 @@ final class NodeRuntimeHandle: Sendable {
             first.eventLoop.execute { [first] in first.value.host.addReplica(ordinal) { added.resume(returning: $0) } }
         }
         guard case .refused(let text) = reply else { return }
-        NodeLog.of(name, parts.log).error("has no replica here until decree apply runs again: \(text)")
+        NodeLog.forShard(name, parts.log).error("has no replica here until decree apply runs again: \(text)")
     }
 
     /// Removes the shard's replica. Returns false while its group may still need it.
@@ -155,7 +154,7 @@ final class NodeRuntimeHandle: Sendable {
     /// Sets the text that `DECREE CONFIG` returns.
     func publish(clusterFileText: String) async { await onEveryLoop { $0.gateway.clusterFileText = clusterFileText } }
 
-    /// Runs `work` on each loop in turn. The first loop goes first, since it forwards messages to the other loops' groups.
+    /// Runs `work` on each event loop in turn. The first loop goes first, since it receives the peers' messages for all the others.
     private func onEveryLoop(_ work: @escaping @Sendable (NodeRuntime) -> Void) async {
         for runtime in runtimes { try? await runtime.eventLoop.submit { work(runtime.value) }.get() }
     }

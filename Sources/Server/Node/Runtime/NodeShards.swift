@@ -20,7 +20,7 @@ final class NodeShards: LoopMember {
     weak var roleStatusNotifier: RoleStatusNotifier?
     weak var unreachableShardProbe: UnreachableShardProbe?
     var heartbeats: NodeHeartbeats?
-    /// What other loops need to read this loop's replicas directly, by ordinal.
+    /// The handles through which other event loops read this loop's replicas directly, by ordinal.
     var sharedReads: [Int: SharedReads] = [:]
 
     init(_ parts: NodeContext, loop: Loop, members: PerLoop<NodeShards>) {
@@ -40,7 +40,6 @@ final class NodeShards: LoopMember {
 
     func owns(_ ordinal: Int) -> Bool { table.owns(ordinal) }
 
-    /// The servers of the shards that have a replica on this loop.
     var servers: [ShardServer] { table.servers.compactMap(\.self) }
 
     func queueLengths(_ ordinal: Int) -> ShardQueueLengths { table.shardAccesses[ordinal]?.queueLengths ?? .empty }
@@ -57,7 +56,7 @@ final class NodeShards: LoopMember {
         }
     }
 
-    func perform(_ ordinal: Int, _ work: (ShardServer) -> Void) {
+    func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) {
         deliverStorageCompletions()
         guard let server = table.servers[ordinal] else { return }
         work(server)
@@ -69,14 +68,14 @@ final class NodeShards: LoopMember {
         guard let ordinal = table.groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return forwardUnlessFull(to: loopIndexes[ordinal]) { $0.received(envelope, shard) } }
         loop.runPostedWork()
-        table.dispatch(envelope, ordinal) { perform(ordinal) { $0.received(envelope) } }
+        table.dispatch(envelope, ordinal) { withServer(ordinal) { $0.received(envelope) } }
     }
 
     func received(_ message: ServiceMessage, from node: NodeID, _ shard: ShardID) {
         guard let ordinal = table.groups.ordinals[shard] else { return }
         guard owns(ordinal) else { return forwardUnlessFull(to: loopIndexes[ordinal]) { $0.received(message, from: node, shard) } }
         loop.runPostedWork()
-        table.dispatch(message, from: node, ordinal) { perform(ordinal) { $0.received(message, from: node) } }
+        table.dispatch(message, from: node, ordinal) { withServer(ordinal) { $0.received(message, from: node) } }
     }
 
     func connectedPeersChanged(with nodes: [NodeID]) {
@@ -85,7 +84,7 @@ final class NodeShards: LoopMember {
         onEveryLoop { shards in
             shards.table.connectedPeers = nodes
             for ordinal in shards.loopIndexes.indices where shards.owns(ordinal) {
-                shards.perform(ordinal) { $0.connectedPeersChanged(with: nodes) }
+                shards.withServer(ordinal) { $0.connectedPeersChanged(with: nodes) }
             }
         }
     }
@@ -93,7 +92,7 @@ final class NodeShards: LoopMember {
     func peerConnectionClosed(to node: NodeID) {
         onEveryLoop { shards in
             for ordinal in shards.loopIndexes.indices where shards.owns(ordinal) {
-                shards.perform(ordinal) { $0.peerConnectionClosed(to: node) }
+                shards.withServer(ordinal) { $0.peerConnectionClosed(to: node) }
             }
         }
     }
@@ -111,16 +110,15 @@ final class NodeShards: LoopMember {
             case .script(let bytes), .pubSub(let bytes): bytes.count
             case .scriptsFlushed, .scriptsKilled: 0
             }
-        on(LoopPlacement.first, byteCount: byteCount) { $0.transport?.send(message) }
+        on(LoopPlacement.firstLoop, byteCount: byteCount) { $0.transport?.send(message) }
     }
 
-    func setClusterIdentity(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.clusterIdentity = checksum } }
+    func setClusterIdentity(by checksum: UInt64) { on(LoopPlacement.firstLoop) { $0.transport?.clusterIdentity = checksum } }
 
-    func setMapGenesis(by checksum: UInt64) { on(LoopPlacement.first) { $0.transport?.mapGenesis = checksum } }
+    func setMapGenesis(by checksum: UInt64) { on(LoopPlacement.firstLoop) { $0.transport?.mapGenesis = checksum } }
 
-    func rolesChanged() { on(LoopPlacement.first) { $0.roleStatusNotifier?.scheduleNotification() } }
+    func rolesChanged() { on(LoopPlacement.firstLoop) { $0.roleStatusNotifier?.scheduleNotification() } }
 
-    /// Hands over the leadership of the shards on all loops.
     func handOverAllLeadership(completion: @escaping () -> Void) {
         askEveryLoop { (shards, done: @escaping (()) -> Void) in
             var leftCount = shards.servers.count

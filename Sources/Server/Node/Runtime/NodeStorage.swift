@@ -49,7 +49,7 @@ final class NodeStorage: Sendable {
         /// How many shards the map assigns to this node.
         func assignedShardCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
 
-        /// Decides at startup how to open a replica, without changing its files. Nil if it needs a long check, or space for a repair.
+        /// Decides how to open a replica at startup, without changing its files. Nil if it needs a long check, or disk space for a repair.
         func inspectAtStartup(_ ordinal: Int, of groups: NodeGroups) throws(StorageError) -> StartupPlan? {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
@@ -89,18 +89,19 @@ final class NodeStorage: Sendable {
             guard error.kind == .damaged, folders.shouldQuarantine(damaged: shard, of: cluster) else { return false }
             do throws(StorageError) {
                 let path = try folders.quarantine(shard)
-                NodeLog.of(shard.name, log).error("\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
+                NodeLog.forShard(shard.name, log).error(
+                    "\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
                 return true
             } catch {
-                NodeLog.of(shard.name, log).error("the damaged replica can't be set aside: \(error)")
+                NodeLog.forShard(shard.name, log).error("the damaged replica can't be set aside: \(error)")
                 return false
             }
         }
 
         /// Keeps a damaged replica closed until the next start.
-        func stop(_ ordinal: Int, _ shard: ShardDescription, after error: StorageError) {
+        func keepClosed(_ ordinal: Int, _ shard: ShardDescription, after error: StorageError) {
             closedReplicas.recordStop(of: ordinal, because: error.description)
-            NodeLog.of(shard.name, log).error("only this shard stops here. Stop the node before you repair it. \(error)")
+            NodeLog.forShard(shard.name, log).error("only this shard stops here. Stop the node before you repair it. \(error)")
         }
 
         func open(
@@ -113,7 +114,7 @@ final class NodeStorage: Sendable {
             let files = try replicaDirectory(of: shard, in: cluster, isWitness: isWitness).open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader,
-                handlers: handlers(ordinal, shard, mailboxes[groups.loopIndexes[ordinal]]),
+                handlers: makeStorageHandlers(ordinal, shard, mailboxes[groups.loopIndexes[ordinal]]),
                 nodeNames: Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) }), verdict: verdict,
                 environment: environment(cluster, progressHandler: progressHandler), random: { UInt64.random(in: .min ... .max) })
             return Replica(shard: shard, files: files, queues: queues)
@@ -150,8 +151,8 @@ final class NodeStorage: Sendable {
             return environment
         }
 
-        private func handlers(_ ordinal: Int, _ shard: ShardDescription, _ mailbox: StorageMailbox) -> StorageHandlers {
-            let shardLog = NodeLog.of(shard.name, log)
+        private func makeStorageHandlers(_ ordinal: Int, _ shard: ShardDescription, _ mailbox: StorageMailbox) -> StorageHandlers {
+            let shardLog = NodeLog.forShard(shard.name, log)
             return StorageHandlers(
                 onCompletion: { mailbox.post($0, fromShard: ordinal) },
                 onFailure: { exit(after: $0) },
@@ -237,7 +238,7 @@ final class NodeStorage: Sendable {
             }
             try openEach(verdicts.keys.sorted(), verdicts)
             if let first = damages.first, damages.count == shardCount { throw first.error }
-            for (ordinal, error) in damages { opener.stop(ordinal, groups.all[ordinal], after: error) }
+            for (ordinal, error) in damages { opener.keepClosed(ordinal, groups.all[ordinal], after: error) }
             let postponed = opener.closedReplicas.ordinals
             do throws(StorageError) {
                 var stored: [ShardID: StoredKeyLookup?] = [:]
@@ -255,7 +256,7 @@ final class NodeStorage: Sendable {
                 }
                 for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
             } catch {
-                // Keep going: a table is rebuilt only once its running replica hits the damage.
+                // Only warn about damage. The damaged table is rebuilt later, when its running replica hits the damage.
                 guard error.kind == .damaged else { throw error }
                 log.warning("the shards' ranges can't be checked: \(error)")
             }
@@ -297,7 +298,7 @@ final class NodeStorage: Sendable {
         return (verdicts, refusals)
     }
 
-    /// Records the lost replicas before their replacements are created. Throws if one was its shard's only replica.
+    /// Records which replicas' directories are missing, before empty ones replace them. Throws if a shard has lost its only replica.
     private static func recordLostReplicas(of cluster: ClusterDescription, _ opener: Opener) throws(StorageError) {
         let membershipMarkers = opener.folders.membershipMarkers
         let missing = membershipMarkers.lostShardNames(by: opener.node.name)
@@ -305,7 +306,7 @@ final class NodeStorage: Sendable {
         try membershipMarkers.add(missing)
         let lostShardNames = try opener.folders.lostShardNames(of: cluster, at: opener.node)
         for name in lostShardNames {
-            NodeLog.of(name, opener.log).warning("\(opener.directory)/\(name) is missing: an empty replica takes its place")
+            NodeLog.forShard(name, opener.log).warning("\(opener.directory)/\(name) is missing: an empty replica takes its place")
         }
         for name in missing where !lostShardNames.contains(name) { try membershipMarkers.remove(name) }
     }
@@ -320,7 +321,7 @@ final class NodeStorage: Sendable {
     }
 
     /// The indexes in `cluster.shards` of the shards that have a replica on the node.
-    static func ordinals(_ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription) -> [Int] {
+    static func localShardIndexes(_ directory: String, _ cluster: ClusterDescription, _ node: NodeDescription) -> [Int] {
         cluster.shards.indices.filter { hasReplica(of: cluster.shards[$0], directory, cluster, node) }
     }
 
@@ -369,7 +370,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// How many tables and ledgers were rebuilt since the process started. A passed check, as after a `VACUUM`, does not count.
+    /// How many tables and ledgers were rebuilt since the process started. A check that finds no damage does not count.
     var rebuildCount: Int { rebuildCounter.load(ordering: .relaxed) }
 
     /// Closes a replica whose table or ledger has failed. Calls `completion` on another thread.
@@ -398,7 +399,7 @@ final class NodeStorage: Sendable {
 
     private func reopen(_ ordinal: Int, of groups: NodeGroups) -> ReopeningResult {
         let shard = groups.all[ordinal]
-        let log = NodeLog.of(shard.name, opener.log)
+        let log = NodeLog.forShard(shard.name, opener.log)
         do throws(StorageError) {
             let replica = try open(
                 ordinal, of: groups, isWitness: nil, progressHandler: closedReplicas.progressHandler(of: ordinal, log: log))
@@ -416,7 +417,7 @@ final class NodeStorage: Sendable {
                 return .postponed
             case .damaged where opener.tryQuarantine(shard, of: groups.cluster, after: error): return reopen(ordinal, of: groups)
             case .damaged where !shard.isMap && hasWorkingShard(besides: ordinal, of: groups):
-                opener.stop(ordinal, shard, after: error)
+                opener.keepClosed(ordinal, shard, after: error)
                 return .stopped
             default: opener.exit(after: error)
             }
@@ -429,7 +430,6 @@ final class NodeStorage: Sendable {
         return (closed + replicas.withLock { Array($0.keys) }).contains { $0 != ordinal && $0 != groups.ordinal(ClusterDescription.mapID) }
     }
 
-    /// Records that a replica has become a member of its group.
     func recordMembership(shard ordinal: Int) {
         replicaChangeQueue.async { [self] in
             if let shard = replicas.withLock({ $0[ordinal]?.shard }) { Self.recordMembership([shard], opener) }
@@ -446,7 +446,7 @@ final class NodeStorage: Sendable {
             let (shard, replica) = (groups.all[ordinal], replicas.withLock { $0.removeValue(forKey: ordinal) })
             guard replica != nil || closedReplicas.stopReason(of: ordinal) != nil else { return completion(.success(())) }
             replica?.close()
-            // Redivide the write budget. Open replicas that the map no longer assigns here keep their share until they are removed too.
+            // Divide the write budget again. Replicas that the map no longer assigns to this node keep their share while they are open.
             let remaining = replicas.withLock { Array($0.values) }
             let openCount = remaining.count { !$0.shard.isMap }
             writeBudget.divide(amongReplicas: max(openCount, opener.assignedShardCount(in: groups.cluster)))
@@ -455,7 +455,7 @@ final class NodeStorage: Sendable {
                 let path = try opener.folders.quarantine(shard)
                 closedReplicas.remove(ordinal)
                 let what = replica == nil ? "the damaged replica" : "the group has replaced this replica, which"
-                NodeLog.of(shard.name, opener.log).warning("\(what) is set aside in \(path)")
+                NodeLog.forShard(shard.name, opener.log).warning("\(what) is set aside in \(path)")
             }
             completion(result)
         }
@@ -472,10 +472,10 @@ final class NodeStorage: Sendable {
             log.warning("\(path) has a replica that was set aside: keep it until decree status --check passes")
         }
         for shard in cluster.removedShards where ReplicaPaths.isReplica("\(directory)/\(shard.folder)") {
-            NodeLog.of(shard.name, log).notice("the shard has been removed: the next decree apply deletes its files here")
+            NodeLog.forShard(shard.name, log).notice("the shard has been removed: the next decree apply deletes its files here")
         }
         for (ordinal, shard) in cluster.shards.enumerated() {
-            if let replica = replica(ofShard: ordinal) { Self.logReplicaState(replica, of: cluster, to: NodeLog.of(shard.name, log)) }
+            if let replica = replica(ofShard: ordinal) { Self.logReplicaState(replica, of: cluster, to: NodeLog.forShard(shard.name, log)) }
         }
     }
 

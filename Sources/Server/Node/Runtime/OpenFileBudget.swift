@@ -3,8 +3,9 @@ import Glibc
 
 /// How many files and connections this process may have open, and how many of them are for clients.
 package struct OpenFileBudget: Hashable, Sendable {
-    /// Reserved for peers, for unknown connections to the peers' port (`TransportLimits.inboundConnectionsMax`), for the operator's tools
-    /// (`GatewayLimits.reservedConnectionsMax`), and for what every process has open.
+    /// The file descriptors that are reserved for peers, for unidentified connections to the peer port
+    /// (`TransportLimits.inboundConnectionsMax`), for operators' tools (`GatewayLimits.reservedConnectionsMax`), and for the files that
+    /// every process has open.
     private static let reservedDescriptors = 352
     /// Descriptors reserved for each shard: its files, and those that are open while a snapshot of it is made.
     private static let descriptorsPerShard = 16
@@ -31,7 +32,7 @@ package struct OpenFileBudget: Hashable, Sendable {
     /// How many clients the node with this directory can accept.
     func clientsMax(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String, loops: Int, atMost ceiling: Int) -> Int {
         clientsMax(
-            shards: NodeStorage.ordinals(directory, cluster, node).count, loops: loops,
+            shards: NodeStorage.localShardIndexes(directory, cluster, node).count, loops: loops,
             monitoring: node.http == nil ? 0 : MonitoringPort.descriptorsMax(nodes: cluster.nodes.count), atMost: ceiling)
     }
 

@@ -48,7 +48,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
         ownerLoopIndex = shards.loopIndexes[ordinal]
     }
 
-    /// Runs the command on the owning loop. It inlines `ask` to save closures, since most of a node's commands take this path.
+    /// Runs the command on the event loop that owns the shard. Most commands take this path, so it is written to allocate few closures.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let loop = shards.loop
         let caller = NIOLoopBound(Caller(shard: self, completion: completion), eventLoop: loop.eventLoop)
@@ -76,7 +76,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
         let completion: (ServiceReply) -> Void
     }
 
-    /// Does nothing: the gateway on the owner's loop enables the reporting.
+    /// Does nothing, since the gateway on the shard's own event loop turns key change reports on and off.
     func setKeyChangeReporting(_ isWanted: Bool) {}
 
     func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {
@@ -91,11 +91,11 @@ final class TransportOnOtherLoop: NetworkPort {
     init(from shards: NodeShards) { self.shards = shards }
 
     func send(_ envelope: Envelope, shard: ShardID) {
-        shards.forwardUnlessFull(to: LoopPlacement.first) { $0.transport?.send(envelope, shard: shard) }
+        shards.forwardUnlessFull(to: LoopPlacement.firstLoop) { $0.transport?.send(envelope, shard: shard) }
     }
 
     func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) {
-        shards.forwardUnlessFull(to: LoopPlacement.first) { $0.transport?.send(message, to: node, shard: shard) }
+        shards.forwardUnlessFull(to: LoopPlacement.firstLoop) { $0.transport?.send(message, to: node, shard: shard) }
     }
 
     func flush() { shards.loop.wakeReceivers() }

@@ -27,7 +27,6 @@ struct ProcessRequests {
     /// A closure that queues a request. It may be called on any thread.
     var add: @Sendable (Request) -> Void { { [sink] in sink.yield($0) } }
 
-    /// Waits for the next request.
     func next() async -> Request {
         for await request in stream { return request }
         return .stop(reason: "nobody can ask any more")

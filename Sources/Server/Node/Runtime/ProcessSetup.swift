@@ -8,7 +8,7 @@ import Foundation
 package enum ProcessSetup {
     /// The command line, including the program's name. Empty if it can't be found.
     ///
-    /// Swift's runtime looks for it next to `environ`, which moves if a preloaded library, such as libfaketime, sets a variable.
+    /// `CommandLine.arguments` may be empty: Swift looks for it next to `environ`, which moves if a preloaded library sets a variable.
     package static let arguments: [String] = {
         guard CommandLine.arguments.isEmpty else { return CommandLine.arguments }
         let bytes = (try? FileHandle(forReadingAtPath: "/proc/self/cmdline")?.readToEnd()) ?? Data()
@@ -19,7 +19,7 @@ package enum ProcessSetup {
     /// would otherwise get that descriptor, and log lines would be written into it.
     package static func openStandardStreams() {
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) < 0 {
-            // Writes to standard output must still fail, or a backup that went nowhere would report success.
+            // Open standard output read-only, so that writes still fail. Otherwise a backup written to it would report success.
             _ = open("/dev/null", descriptor == STDERR_FILENO ? O_WRONLY : O_RDONLY)
         }
     }

@@ -2,11 +2,11 @@ package import DecreePaxos
 
 /// Backoff for reopening a replica whose table keeps failing. Each reopening may read the whole table, or fetch a snapshot.
 package struct ReopeningBackoff {
-    /// How many reopenings have no delay. Someone in the `sqlite3` shell may change a table a few times in a row.
+    /// How many times a replica is reopened without delay. An operator in the `sqlite3` shell may change a table a few times in a row.
     private static let immediateRetryCount = 3
     private static let firstDelay = TimeSpan.milliseconds(250)
     private static let doublingsMax = 7
-    /// The count resets after this long without a failure.
+    /// The backoff starts over after this long without a failure.
     private static let resetInterval = TimeSpan.milliseconds(60_000)
 
     private var count = 0
@@ -15,8 +15,8 @@ package struct ReopeningBackoff {
 
     package init() {}
 
-    /// Returns whether to reopen the replica for a batch that does not fit on the disk. `slot` is the last slot in the table's file. If the
-    /// file has not advanced since the last such reopening, smaller batches did not help, and the replica waits for free space instead.
+    /// Records that a batch of writes did not fit on the disk, and returns whether to reopen the replica with smaller batches. `slot` is
+    /// the last slot in the table's file. Returns false if `slot` is the same as last time, since smaller batches did not help then.
     package mutating func claimReopening(forBatchAfter slot: Slot) -> Bool {
         exchange(&slotBeforeOversizedBatch, with: slot) != slot
     }

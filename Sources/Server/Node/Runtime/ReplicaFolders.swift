@@ -47,13 +47,15 @@ package struct ReplicaFolders: Sendable {
 
     // MARK: Quarantine
 
-    /// Whether an empty replica may replace this damaged one. The map needs no other replica, since it restarts from the node's copy.
+    /// Whether to move this damaged replica aside, and start an empty one. A shard needs another replica to recover from. The map does not,
+    /// since it can be restored from the node's `MapCopy`.
     func shouldQuarantine(damaged shard: ShardDescription, of cluster: ClusterDescription) -> Bool {
         guard shard.isMap || cluster.nodes(of: shard).count > 1, canQuarantine(shard) else { return false }
         return cluster.settings.replacement == .automatic || (try? ReplicaDirectory.hasLostLedger(path(of: shard), files)) == true
     }
 
-    /// False if the replica has its own volume, since its replacement would land on another disk, or if too many copies are quarantined.
+    /// Whether the replica's folder can be moved aside. False if too many copies of it are quarantined already. Also false if the folder is
+    /// a separate volume, since the new replica would end up on another disk.
     package func canQuarantine(_ shard: ShardDescription) -> Bool {
         let count = ReplicaPaths.quarantinedFolders(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
         return count < Self.quarantinedCopiesMax
@@ -62,7 +64,7 @@ package struct ReplicaFolders: Sendable {
 
     /// Moves a closed replica into a new `set-aside.TIME` folder, and returns its new path.
     func quarantine(_ shard: ShardDescription) throws(StorageError) -> String {
-        // Mark only a replica that had entries as a former member. Otherwise its replacement may still take part in the bootstrap.
+        // Mark the replica as a former member only if it had log entries. If it had none, its replacement may still join the bootstrap.
         if !shard.isMap, try ReplicaSalvage(replicaDirectory: path(of: shard)).lastRecoverableSlot > .none {
             try membershipMarkers.add([shard.name])
         }

@@ -40,7 +40,7 @@ final class SentinelUpdater {
         let cluster = shards.groups.cluster
         guard let own = cluster.node(node), let gateway = shards.gateway else { return }
         let heard = shards.transport?.peers(heardWithin: ReachabilitySample.peerSilenceTimeout) ?? []
-        // The connection to a killed process closes long before the silence timeout.
+        // Also require an open connection. When a peer is killed, its connection closes long before the silence timeout ends.
         let reached = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
         let isReady = !gateway.isWaitingForUsersToLoad && hasMajority(heard.union([node]), of: cluster)
         if !gateway.isWaitingForUsersToLoad, !isStopping {
@@ -51,7 +51,7 @@ final class SentinelUpdater {
         gateway.sentinelEmulation.handleReachabilitySample(
             ReachabilitySample(
                 cluster: cluster, ownNode: own, reachablePeers: reached, reachesMajority: isReady,
-                unreachableShardCount: unreachableShardProbe.count,
+                unreachableShardCount: unreachableShardProbe.unreachableCount,
                 isNodeShuttingDown: isStopping))
         guard exchange(&canServeClients, with: gateway.sentinelEmulation.canThisNodeServeClients), !canServeClients, !isStopping else {
             return
@@ -59,8 +59,8 @@ final class SentinelUpdater {
         log.warning("reaches \(isReady ? "fewer shards than its peers" : "no majority"): as a Sentinel it names another node")
     }
 
-    /// Whether `nodes` are a majority of the cluster, or else of the voters of each of this loop's replicas. While a cluster grows, its
-    /// file lists nodes that have not started and do not vote yet.
+    /// Whether `nodes` are a majority of the cluster's nodes, or else a majority of the voters in every group of this event loop. The
+    /// second case is for a growing cluster, whose file lists nodes that have not started and do not vote yet.
     private func hasMajority(_ nodes: Set<NodeID>, of cluster: ClusterDescription) -> Bool {
         guard 2 * nodes.count <= cluster.nodes.count else { return true }
         let servers = shards.servers

@@ -18,7 +18,7 @@ package final class ShardHost {
     private let otherLoops: (any OtherLoopsPort)?
     /// The completion of each pending addition or removal of a replica, by the group's ordinal.
     private var pendingChangeCompletions: [Int: (AdministrationReply) -> Void] = [:]
-    /// The replicas whose quarantine failed. They are remembered, or each introduction from a peer would close and reopen them again.
+    /// The replicas that could not be quarantined. Without this record, each message in which a peer introduces itself would cause a retry.
     private var failedQuarantineOrdinals: Set<Int> = []
     private var reopeningBackoffs: [Int: ReopeningBackoff] = [:]
     /// The replicas that stay closed, since they are damaged beyond repair.
@@ -80,7 +80,7 @@ package final class ShardHost {
         table.gateway?.shardsChanged()
     }
 
-    /// Tells the servers that the node has read and adopted the cluster map. Until then it may have only an outdated cluster file.
+    /// Tells the servers that the node has adopted the cluster map, and no longer depends on a cluster file that may be outdated.
     /// `isDirectoryClaimed` is false until `DirectoryClaim` finds this directory in the map.
     package func clusterMapBecameKnown(isDirectoryClaimed: Bool) {
         table.knowsMap = true
@@ -132,7 +132,7 @@ package final class ShardHost {
     }
 
     private func handle(_ event: ShardEvent, of server: ShardServer, at ordinal: Int) {
-        // The server is still handling an input, so it must not be closed yet.
+        // Runs `work` in a later event loop task. The server is still handling an input, so it must not be closed now.
         func later(_ work: @escaping (ShardHost) -> Void) {
             port.after(.zero) { [weak self, weak server] in
                 if let self, let server, table.servers[ordinal] === server { work(self) }
@@ -191,12 +191,12 @@ package final class ShardHost {
         }
     }
 
-    /// Removes a stopped replica but keeps its files, since a closed replica can't know whether its group still needs them.
+    /// Moves a replica that is closed for damage aside. Its files are kept, since it can't know whether its group still needs them.
     private func quarantineReplica(stopped ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
         guard cluster.nodes(of: groups.all[ordinal]) != [node] || groups.isRemoved(ordinal), port.canQuarantine(groups.all[ordinal]) else {
             return completion(.refused("ERR its replica is damaged, and can't be set aside: decree status says what to do"))
         }
-        remove(ordinal, keepsFiles: true) { [unowned self] reply in
+        closeAndRemove(ordinal, keepsFiles: true) { [unowned self] reply in
             if case .done = reply {
                 damagedOrdinals.remove(ordinal)
                 table.reopeningOrdinals.remove(ordinal)
@@ -206,11 +206,11 @@ package final class ShardHost {
         }
     }
 
-    /// Quarantines a replica that its group has replaced, and creates an empty one. If the files can't be moved, they are reopened.
+    /// Moves a replica aside that is no longer a member of its group, and creates an empty one. If the move fails, the old one is reopened.
     private func quarantineReplica(_ ordinal: Int) {
         guard pendingChangeCompletions[ordinal] == nil, !failedQuarantineOrdinals.contains(ordinal), port.canQuarantine(groups.all[ordinal])
         else { return }
-        remove(ordinal, keepsFiles: true) { [unowned self] reply in
+        closeAndRemove(ordinal, keepsFiles: true) { [unowned self] reply in
             if case .refused(let text) = reply {
                 failedQuarantineOrdinals.insert(ordinal)
                 port.log("the former member's replica can't be set aside, so run decree replace: \(text)", about: groups.all[ordinal])
@@ -241,8 +241,8 @@ extension ShardHost: NodeAdministrator {
         port.perform(request, completion: completion)
     }
 
-    /// Adds a replica of the group. If `isWitness` is nil, the cluster file decides whether it is a witness. Otherwise an existing replica
-    /// that is empty, not a member, and got the other role from an outdated file is recreated.
+    /// Adds a replica of the group. If `isWitness` is nil, the cluster file decides whether the replica is a witness. If it is given, and
+    /// an empty non-member replica of the other kind exists, that replica is recreated: it came from an outdated cluster file.
     package func addReplica(_ ordinal: Int, isWitness: Bool? = nil, completion: @escaping (AdministrationReply) -> Void) {
         if let otherLoops, !table.owns(ordinal) {
             return otherLoops.runOnOwningLoop(
@@ -256,7 +256,7 @@ extension ShardHost: NodeAdministrator {
             guard isWitness == !report.incarnation.isWitness, report.role == .notMember, report.lastSlotInLog == .none else {
                 return completion(.done)
             }
-            return remove(ordinal, completion: addOnceRemoved)
+            return closeAndRemove(ordinal, completion: addOnceRemoved)
         }
         guard beginChange(ordinal, completion) else { return }
         let makesWitness = isWitness ?? groups.all[ordinal].witnesses.contains(node)
@@ -284,10 +284,10 @@ extension ShardHost: NodeAdministrator {
         guard server.report.isRemovedFromGroup || groups.isRemoved(ordinal) else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))
         }
-        remove(ordinal, completion: completion)
+        closeAndRemove(ordinal, completion: completion)
     }
 
-    private func remove(_ ordinal: Int, keepsFiles: Bool = false, completion: @escaping (AdministrationReply) -> Void) {
+    private func closeAndRemove(_ ordinal: Int, keepsFiles: Bool = false, completion: @escaping (AdministrationReply) -> Void) {
         guard beginChange(ordinal, completion) else { return }
         stopServer(ordinal)
         port.removeReplica(ordinal, of: groups, keepsFiles: keepsFiles) { [weak self] in

@@ -11,7 +11,7 @@ final class SharedLoopTimer {
     private var timerDeadline = Instant.distantFuture
 
     private static let coalescingInterval = TimeSpan.milliseconds(5)
-    /// The timer's longest delay. A later deadline is scheduled again.
+    /// The timer's longest delay. For a later deadline, the timer fires early and is armed again.
     private static let delayMax = TimeSpan.milliseconds(60_000)
 
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }

@@ -25,7 +25,7 @@ struct StorageThreads {
     private let snapshots: ThreadPool
     private let readers: ThreadPool
 
-    /// Ledger threads mostly wait for syncs, so there are more of them. Each of the others keeps a core busy.
+    /// The limit on ledger threads. It is higher than for the other pools, whose threads keep a core busy instead of waiting for syncs.
     private static let ledgerThreadsMax = 16
     private static let threadsMax = 8
     /// The limit on threads for long reads. It is low, since each of them may hold a reply of the maximum size.

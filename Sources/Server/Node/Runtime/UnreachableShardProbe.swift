@@ -12,11 +12,11 @@ final class UnreachableShardProbe {
 
     private struct LoopState {
         let suspectShards: [String]
-        /// The shards that this loop leads, among those whose keys may not have arrived.
+        /// The shards that this event loop leads, and that may still be waiting for moved keys.
         let ledShards: [String]
     }
 
-    private(set) var count: Int = 0
+    private(set) var unreachableCount: Int = 0
     private let node: NodeID
     private let shards: NodeShards
     private var suspectShards: Set<String> = []
@@ -29,13 +29,14 @@ final class UnreachableShardProbe {
         self.shards = shards
     }
 
-    /// Maps each shard that this node leads, and whose keys no shard serves, to the shard that should send them. It takes two failed
-    /// probes, since one may have hit a handover that has since finished.
+    /// For each shard that this node leads and whose keys no shard serves, the shard that should send those keys. A shard is listed only
+    /// after two failed probes, since a single probe may have failed during a normal handover.
     var sourcesOfUnservedShards: [String: String] {
         shards.router?.keyMoveSourceByDestination.filter { failedProbeCounts[$0.key] ?? 0 > 1 } ?? [:]
     }
 
-    /// Starts a probe if one is due. `peers` is nil if too few are reachable to compare with. Only moving keys are probed then.
+    /// Starts a probe if one is due. `peers` are the reachable peers, or nil if there are too few. With nil, only the shards that are
+    /// receiving moved keys are probed.
     func probeIfDue(reaching peers: Set<NodeID>?, hasPeerWithGaps: Bool) {
         guard shards.loop.eventLoop.now >= nextCheck else { return }
         nextCheck = .distantFuture
@@ -48,7 +49,7 @@ final class UnreachableShardProbe {
                 ledShards: moving.filter { own.server($0)?.report.role == .leader }.map { own.groups.all[$0].name })
         } completion: { [self] (loops: [LoopState]) in
             let current = Set(loops.flatMap(\.suspectShards)).union(awaited)
-            // Probe only shards suspected twice in a row, which outlasts an election. A peer that reports failures has already waited.
+            // Probe a shard only if it was suspect twice in a row, which rules out an election. Don't wait if a peer reports failures.
             let lasting = hasPeerWithGaps ? current : suspectShards.intersection(current)
             suspectShards = current
             guard !lasting.isEmpty, let router = shards.router else { return recordProbeResult([], ledShards: []) }
@@ -59,7 +60,7 @@ final class UnreachableShardProbe {
     }
 
     private func recordProbeResult(_ silent: [String], ledShards: Set<String>) {
-        count = silent.count
+        unreachableCount = silent.count
         failedProbeCounts = Dictionary(
             uniqueKeysWithValues: silent.filter(ledShards.contains).map { ($0, failedProbeCounts[$0, default: 0] + 1) })
         nextCheck = shards.loop.eventLoop.now + Self.interval
@@ -69,7 +70,8 @@ final class UnreachableShardProbe {
         shards.loopIndexes.indices.filter(shards.owns).compactMap { ordinal -> String? in
             let shard = shards.groups.all[ordinal]
             guard let report = shards.server(ordinal)?.report else {
-                // Only replicas see that a shard has no leader. Without a probe, this node would look healthier, and get all clients.
+                // Without a replica, this node can't see whether the shard has a leader. So probe when in doubt, or the node would look
+                // healthier than the replicas' nodes, and get all clients.
                 return !hasPeerWithGaps && reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name
             }
             guard let leader = report.leader, reached.contains(leader), report.ledgerStallDuration == nil,

@@ -92,7 +92,7 @@ struct UsersText {
             case .file(let name): AccessFiles.path(name, besides: path)
             }
         let blank = password.last == " " ? "ends with a blank" : password.first == " " ? "begins with a blank" : nil
-        return (blank ?? InvisibleCharacters.names(in: password[...]).map { "has \($0)" }).map {
+        return (blank ?? InvisibleCharacters.describe(in: password[...]).map { "has \($0)" }).map {
             "the password in \(origin) \($0), which clients have to send too: delete it unless you mean it"
         }
     }

@@ -9,10 +9,11 @@ import Foundation
 /// Starts three nodes on this machine, and watches them until Ctrl-C.
 package enum DemoCluster {
     package static let portRange = 1...65_333
-    /// The allowed round trips, in milliseconds. A lease has to outlast a round trip plus the time to the next heartbeat.
+    /// The allowed values of `--distance`, a round trip in milliseconds. A lease has to outlast a round trip plus a heartbeat interval.
     package static let distanceRange: ClosedRange<Int> = 0...200
 
-    /// Until the process ends, `startRelay` must forward the host's ports to the same ports of 127.0.0.1, delayed by half the distance.
+    /// Runs the demo. `startRelay` must forward the host's ports to the same ports of 127.0.0.1 until the process ends, and delay the
+    /// traffic by half the distance.
     package static func run(
         directory: String, firstPort: Int, distanceMilliseconds distance: Int, startRelay: (_ host: String, _ ports: [Int]) throws -> Void
     ) async throws(ExitFailure) {
@@ -68,8 +69,8 @@ package enum DemoCluster {
               redis-cli -p \(ports[0]) SET a:1 hello
               redis-cli -p \(ports[ports.count - 1]) GET a:1
               redis-cli -p \(ports[ports.count - 1]) SET b:1 world
-              sqlite3 -readonly \(layout.data(of: first.description))/\(shard)/table.sqlite 'SELECT * FROM strings'
-              sqlite3 -readonly \(layout.data(of: first.description))/\(shard)/ledger.sqlite 'SELECT * FROM log_entries'
+              sqlite3 -readonly \(layout.dataPath(of: first.description))/\(shard)/table.sqlite 'SELECT * FROM strings'
+              sqlite3 -readonly \(layout.dataPath(of: first.description))/\(shard)/ledger.sqlite 'SELECT * FROM log_entries'
               \(ProcessSetup.arguments[0]) status --endpoint \(first.description.client)
               kill -9 \(first.processID ?? 0)      kills \(first.description.datacenter); press Enter here to start it again
             \(distance > 0 ? latencyExamples(layout, distance: distance) : "")

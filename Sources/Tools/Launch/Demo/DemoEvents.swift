@@ -22,7 +22,6 @@ struct DemoEvents {
         signals = WatchedSignals([SIGINT, SIGTERM, SIGHUP]) { _ in sink.yield(.interrupted) }
     }
 
-    /// Sends the lines of standard input to the stream, until the input ends.
     func forwardStandardInput() {
         let sink = sink
         Thread.detachNewThread {

@@ -4,7 +4,6 @@ import DecreeNode
 import DecreeSharding
 import Foundation
 
-/// The directory, files and ports of a demo.
 struct DemoLayout {
     let directory: String
     let cluster: ClusterDescription
@@ -15,8 +14,8 @@ struct DemoLayout {
 
     var relayedPorts: [Int] { cluster.nodes.filter { $0.peer.host == Self.relayHost && $0.listen != nil }.map { Int($0.peer.port) } }
     var clusterFile: String { directory + "/cluster.yaml" }
-    func data(of node: NodeDescription) -> String { "\(directory)/\(node.name)" }
-    func log(of node: NodeDescription) -> String { "\(directory)/\(node.name).log" }
+    func dataPath(of node: NodeDescription) -> String { "\(directory)/\(node.name)" }
+    func logPath(of node: NodeDescription) -> String { "\(directory)/\(node.name).log" }
 
     /// Uses the cluster file that exists, or writes a new one. A new one is written only after its ports have been found free, since the
     /// next attempt would have to use the same ports.

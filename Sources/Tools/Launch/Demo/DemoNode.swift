@@ -21,14 +21,13 @@ struct DemoNode {
     var isRunning: Bool { servers.processes[index].map { $0.poll() == nil } ?? false }
 
     private var arguments: [String] {
-        ["serve", "--config", layout.clusterFile, "--node", description.name, "--data", layout.data(of: description)]
+        ["serve", "--config", layout.clusterFile, "--node", description.name, "--data", layout.dataPath(of: description)]
     }
 
-    /// The command with which a user can start this node.
     var commandLine: String { ([ProcessSetup.arguments[0]] + arguments).joined(separator: " ") }
 
     func start() throws(ExitFailure) {
-        let path = layout.log(of: description)
+        let path = layout.logPath(of: description)
         let log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         guard log >= 0 else { throw ExitFailure.inputOutput("can't write \(path): \(String(cString: strerror(errno)))") }
         close(log)
@@ -51,7 +50,7 @@ struct DemoNode {
             case .signaled(let number): "exit \(128 + number), by signal \(number)"
             }
         let text: String = """
-            \(description.datacenter) (\(description.name), pid \(process.identifier)) is down: \(cause). Its log: \(layout.log(of: description))
+            \(description.datacenter) (\(description.name), pid \(process.identifier)) is down: \(cause). Its log: \(layout.logPath(of: description))
               Enter starts all nodes that are down; \(index + 1) and Enter starts only this one. Or in another shell: \(commandLine)
             """
         events.yield(.ended(text))
@@ -68,7 +67,7 @@ extension [DemoNode] {
         }
     }
 
-    /// Starts the node whose number was typed, or after an empty line all that are down. Returns what to tell the user.
+    /// Restarts the node whose number is in `line`, or all stopped nodes if the line is empty. Returns a message for the user.
     func restart(typed line: String) throws(ExitFailure) -> String? {
         let word = line.trimmingCharacters(in: .whitespaces)
         guard !word.isEmpty else {

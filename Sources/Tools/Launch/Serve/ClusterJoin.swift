@@ -26,14 +26,14 @@ package struct ClusterJoin {
         do throws(QueryError) {
             (text, epoch) = try fetch()
         } catch {
-            // NOAUTH despite a password means that the node refuses all clients. It may need this node running to learn that it can open.
+            // NOAUTH despite a password means that the other node refuses all clients. It may do so until this node runs, so go on.
             let refusesEverybody = error.code == .noauth && access.password != nil
             guard !error.serverReplied || refusesEverybody, FileLookup.mayExist(path) else {
                 throw .unavailable("--join \(access.endpoint): \(error)")
             }
             return output("\(access.endpoint) does not answer: going on with \(path)")
         }
-        // Keep the local file if this node's map is newer: the older file would count as a local edit, and revert changes.
+        // Keep the local file if this node's map is newer. The older, fetched file would count as a local edit, and revert changes.
         if let own = try MapCopy.read(directory)?.map.epoch, own > max(epoch, ClusterMap.firstEpoch),
             FileLookup.mayExist(path)
         {
@@ -52,7 +52,7 @@ package struct ClusterJoin {
         output("\(path) was fetched from \(access.endpoint)")
     }
 
-    /// Whether the existing file defines users. An invalid file counts as having none, since the received one has to replace it.
+    /// Whether the file at `path` defines users. An invalid file counts as having none, so that the fetched file can replace it.
     private func hasUsers(at path: String) throws(ExitFailure) -> Bool {
         guard FileLookup.mayExist(path) else { return false }
         guard Glibc.access(path, R_OK) == 0 else { throw OutputFile.failure("read", path) }

@@ -35,7 +35,7 @@ package struct LocalNode {
         return address.description
     }
 
-    /// Warns if DECREE_PASSWORD has no effect. It alone protects a single node, so an operator may expect the same with a cluster file.
+    /// Warns if DECREE_PASSWORD is set but has no effect. Setting it is enough to protect a single node, but not one with a cluster file.
     package func warnOfUnusedPassword() {
         guard (try? Secret.inEnvironment(Secret.passwordVariable)) != nil, let cluster = try? preview().cluster, cluster.users == nil,
             (try? LoginPreview(cluster, configurationPath: configurationPath, directory: directory))?.isOpen == true

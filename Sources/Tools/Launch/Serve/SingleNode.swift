@@ -19,7 +19,7 @@ package struct SingleNode {
         self.settings = settings
     }
 
-    /// The default endpoint of commands: the demo's first port, or the single node's default port if only that is in use.
+    /// The default endpoint of CLI commands: the demo's first port, unless that is unused and a single node's default port is in use.
     package static var defaultEndpoint: String {
         let demo = Address(host: "127.0.0.1", port: 7001)
         return (PortCheck.isFree(demo) && !PortCheck.isFree(SingleNodeFile.client) ? SingleNodeFile.client : demo).description
@@ -44,7 +44,7 @@ package struct SingleNode {
             throw .configuration(
                 "\(node.directory) has files, and no cluster.yaml: name its cluster file with --config, or an empty directory with --data")
         }
-        let file = try SingleNodeFile.changed(try SingleNodeFile.first(of: node), by: settings, path: path)
+        let file = try SingleNodeFile.changed(try SingleNodeFile.initialFile(of: node), by: settings, path: path)
         try checkLogin(file.cluster, at: file.cluster.nodes[0].client, isManagedByOptions: true)
         try checkPortsAreFree(of: file.cluster.nodes[0])
         try OutputFile.makeDirectories(node.directory)
@@ -68,7 +68,7 @@ package struct SingleNode {
         try file.store(at: path)
     }
 
-    /// Checks the options against a file that must not change, since peers rely on it. The cluster's original command line still passes.
+    /// Checks the options against a cluster file that must not change, since peers rely on it. The original options are accepted.
     private func checkOptionsAgainstFile(_ preview: NodePreview) throws(ExitFailure) {
         let own = preview.node
         guard settings.port ?? own.client.port == own.client.port else {
@@ -96,7 +96,7 @@ package struct SingleNode {
         }
         let login = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
         let source = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
-        // If the operator has defined other users, DECREE_PASSWORD may be meant only for client commands.
+        // If the operator has defined other users, DECREE_PASSWORD may be meant for logging in with the CLI, and not for this node.
         let expectsPassword = cluster.users == nil || (settings.login == .password && hasGeneratedUsers)
         let isExposed = (expectsPassword || (settings.host != nil && isManagedByOptions)) && !PortCheck.isLoopback(address)
         if isExposed, login.isOpen, settings.login != .open {

@@ -10,7 +10,7 @@ enum SingleNodeFile {
     static let peerPortOffset: Int = 10_000
 
     /// The initial cluster file. The peer port requires no password, so it stays on loopback.
-    static func first(of node: LocalNode) throws(ExitFailure) -> ParsedFile {
+    static func initialFile(of node: LocalNode) throws(ExitFailure) -> ParsedFile {
         let text: String = """
             cluster: decree
             nodes:
@@ -22,7 +22,7 @@ enum SingleNodeFile {
         return try ParsedFile(text: text, name: node.configurationPath)
     }
 
-    /// Whether the options may still rewrite the file. False once an operator has added nodes, or set up the addresses for them.
+    /// Whether the command-line options may still rewrite the cluster file. False once an operator has added nodes, or peer addresses.
     static func isManagedByOptions(_ cluster: ClusterDescription) -> Bool {
         cluster.nodes.count == 1 && cluster.nodes.allSatisfy { $0.peer.host == client.host && $0.listen == nil }
     }
@@ -31,7 +31,7 @@ enum SingleNodeFile {
         if case .text(Secret.users, _)? = cluster.users { true } else { false }
     }
 
-    /// Applies `settings` to a file with one node. Users that an operator has defined stay. `path` is the name that errors use.
+    /// Returns a single node's cluster file with `settings` applied. It keeps an operator's own users. `path` is used in error messages.
     static func changed(_ former: ParsedFile, by settings: SingleNodeSettings, path: String) throws(ExitFailure) -> ParsedFile {
         let file = try ParsedFile(text: text(of: former, with: settings.login), name: path)
         let node = file.cluster.nodes[0]

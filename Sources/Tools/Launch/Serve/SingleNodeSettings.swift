@@ -8,9 +8,9 @@ package struct SingleNodeSettings {
 
     let host: String?
     let port: Int?
-    /// 0 closes the port.
+    /// The HTTP port, or 0 to close it.
     let httpPort: Int?
-    /// 0 closes the port.
+    /// The Sentinel port, or 0 to close it.
     package let sentinelPort: Int?
     let clusterMode: ClusterMode?
     package let login: Login?
