@@ -70,7 +70,7 @@ package enum DataPath: Hashable {
         if let shards = manifest?.shards, shards.count > 1, shards.contains(where: { $0.file == name }) {
             return .file(path, caveat: "\(given) has only one of the \(shards.count) shards of \(folder)")
         }
-        // `VACUUM INTO` turns WAL mode off in its copy.
+        // WAL mode alone does not identify a node's table, since `VACUUM INTO` turns it off in its copy.
         let isNodesTable = header.usesWAL || manifest == nil && (try? StoredTable(path: path))?.listsMembers == false
         return .file(path, caveat: isNodesTable ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
     }

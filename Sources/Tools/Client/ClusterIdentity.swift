@@ -4,7 +4,7 @@ package import DecreeStatus
 /// Distinguishes a cluster from others. A node's advertised address may lead elsewhere from this machine, as with a tunnel or a container.
 package struct ClusterIdentity {
     package let name: String
-    /// Each group's genesis, by group name. Two clusters may share a name, but never a genesis.
+    /// Each shard's genesis, an ID from when its group was formed. Two clusters may share a name, but never a genesis.
     private var geneses: [String: String]
     private var mapIdentity: String?
 
@@ -24,7 +24,7 @@ package struct ClusterIdentity {
             && (mapIdentity == nil || other.mapIdentity == nil || mapIdentity == other.mapIdentity)
     }
 
-    /// Adds the geneses of groups that have started since this identity was recorded.
+    /// Adds the genesis IDs from `other` for the shards that have started since this identity was recorded.
     mutating func learn(from other: ClusterIdentity) {
         geneses.merge(other.geneses) { own, _ in own }
         mapIdentity = mapIdentity ?? other.mapIdentity

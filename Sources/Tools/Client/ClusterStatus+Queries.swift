@@ -25,8 +25,8 @@ extension ClusterStatus {
             throw .unavailable("\(error)" + (error.serverReplied ? "" : "; name another node with --endpoint HOST:PORT"))
         }
         let entry = access.routes.entry
-        // Prefer the advertised address if it leads to the same node, since the endpoint may be a load balancer. Never show one address for
-        // two nodes.
+        // Show the endpoint as its node's address only if the advertised address does not reach that node, since the endpoint may be a load
+        // balancer. Never show one address for two nodes.
         let showsEndpoint = entry?.advertised != .sameNode && !first.nodes.contains { $0.client == address.description }
         let answers: [Answer] = concurrently(first.nodes) { member in
             let client = showsEndpoint && member.name == entry?.status.node ? address.description : member.client

@@ -19,8 +19,7 @@ package struct NodeAccess: Sendable {
     package let authorityPath: String?
     /// Nil unless the cluster requires client certificates.
     package let certificate: ClientCertificate?
-    /// A server that is reached by its IP address may present a certificate for this name instead. The nodes of a hosted cluster share one
-    /// name.
+    /// The name that a server's certificate may have if the server is reached by its IP address. The nodes of a hosted cluster share one.
     package let serverName: String?
     /// Route cache, shared by all copies of this value.
     package let routes = RouteTable()
@@ -52,7 +51,6 @@ package final class NodeClient: Sendable {
     private let client: Mutex<BlockingClient<ChannelStream>>
     /// The `AUTH` command. Nil without a password.
     private let login: [String]?
-    /// Whether to send the login before the next request.
     private let needsLogin = Mutex<Bool>(true)
     private let passwordHint: String
 
@@ -97,13 +95,13 @@ package final class NodeClient: Sendable {
         do throws(QueryError) { return try answer(by: .now() + .seconds(timeoutSeconds)) } catch {
             guard login != nil, arguments != login, error.code == .noauth else { throw error }
         }
-        // Log in again: a new node may have learned the cluster's users between the login and the command.
+        // Log in again, since a new node may have received the cluster's users only between the login and the command.
         needsLogin.withLock { $0 = true }
         try request(arguments, timeoutSeconds: timeoutSeconds)
         return try answer(by: .now() + .seconds(timeoutSeconds))
     }
 
-    /// The sending half of `ask`. It waits only for the login.
+    /// Sends a command without waiting for its answer. It waits only for the login, if one is due.
     package func request(_ arguments: [String], timeoutSeconds: Int) throws(QueryError) {
         if let login, needsLogin.withLock({ exchange(&$0, with: false) }) {
             do throws(QueryError) { _ = try ask(login, timeoutSeconds: timeoutSeconds) } catch {
@@ -116,7 +114,7 @@ package final class NodeClient: Sendable {
         send(Reply.request(arguments))
     }
 
-    /// The receiving half of `ask`. It may be called again after a timeout.
+    /// Waits for the answer to `request`, and throws an error reply. It may be called again after a timeout.
     package func answer(by deadline: DispatchTime) throws(QueryError) -> Reply {
         let reply = try reply(by: deadline)
         guard case .error(let text) = reply else { return reply }
@@ -173,7 +171,7 @@ package final class NodeClient: Sendable {
         package let serverName: String?
     }
 
-    /// `handler` gets what the node sends, decrypted if there is a `context`.
+    /// Returns the NIO bootstrap for a connection. `handler` receives the node's bytes, after decryption if `context` is set.
     static func bootstrap(
         to address: Address, _ context: TLS?, on group: any EventLoopGroup, handler: any ChannelHandler & Sendable
     ) -> ClientBootstrap {

@@ -22,7 +22,7 @@ package struct NodeRoutes: Sendable {
     package var seconds: Int = 1
 
     private var table: RouteTable { access.routes }
-    /// The timeout through the endpoint. It is longer than `seconds`, since a tunnel opens its own connection only after accepting ours.
+    /// The timeout for a request through the endpoint. It is longer, since a tunnel opens its own connection only after accepting ours.
     private var endpointTimeoutSeconds: Int { seconds + 2 }
 
     /// Returns the status of the node that now answers at the endpoint. From then on, all nodes can be reached through the endpoint.
@@ -41,7 +41,7 @@ package struct NodeRoutes: Sendable {
         return status
     }
 
-    /// The target's status. It may come from another node or cluster, if no route reaches the right one.
+    /// Fetches the target's status. If no route reaches the target, the status may come from a different node or cluster.
     package func status(of target: Target) throws(QueryError) -> StatusDocument {
         if let kept = table.takeConnection(to: target) {
             do throws(QueryError) {
@@ -146,7 +146,7 @@ package struct NodeRoutes: Sendable {
             try client.relay(to: target.name, access, seconds: endpointTimeoutSeconds)
             return Connection(client: client, status: try client.status(seconds: endpointTimeoutSeconds), route: .throughEndpoint)
         } catch {
-            // The error names the endpoint, which has just answered, so name the target instead.
+            // Replace the endpoint's address in the error with the target's name. The endpoint has just answered, so it is not at fault.
             let reason: String =
                 error.serverReplied
                 ? String(error.reason.trimmingPrefix("UNAVAILABLE ")) : error.reason.replacing("\(entry.endpoint)", with: target.name)

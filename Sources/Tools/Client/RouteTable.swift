@@ -28,7 +28,7 @@ package final class RouteTable: Sendable {
         var entry: Entry?
         /// The route that last reached each node.
         var routeByTarget: [Target: RouteKind] = [:]
-        /// Connections with no replies outstanding. One is kept for each node, since a relayed one takes up to eight round trips to open.
+        /// One idle connection for each node. It is kept for reuse, since opening a relayed connection takes up to eight round trips.
         var idleConnections: [Target: NodeClient] = [:]
     }
 

@@ -27,8 +27,8 @@ package struct KeyFilter {
     /// The pattern, if it is the only condition on names.
     package var onlyPattern: Bytes? { patterns.count == 1 && names.isEmpty ? patterns[0] : nil }
 
-    /// A filter for keys that are spelled like a pattern but do not match it, such as `cart[1]`. If one exists, the user probably meant it.
-    /// Nil if there can be none.
+    /// A filter for the keys whose name equals a pattern but does not match it, such as `cart[1]`. If such a key exists, the user probably
+    /// meant that key. Nil if every pattern matches itself.
     package var keysMistakenForPatterns: KeyFilter? {
         let unmatched = patterns.filter { !matches(name: $0) }
         return unmatched.isEmpty ? nil : KeyFilter(patterns: [], names: unmatched, database: database)
@@ -40,7 +40,7 @@ package struct KeyFilter {
         )
     }
 
-    /// False only if no key in this range can match. A stored key begins with its name in every database.
+    /// Whether any key in this range could match. It holds for all databases, since a key's stored form always begins with its name.
     package func mayMatch(from lower: Key, before upper: Key?) -> Bool {
         matchesAllNames
             || (globs.map(\.literalPrefix) + names).contains { prefix in
@@ -58,7 +58,7 @@ package struct KeyFilter {
 /// The keys of a backup, as of one instant.
 package protocol SavedKeys {
     var clusterName: String { get }
-    /// False if the backup lacks the key's shard, or may lack its last writes. A key missing from the backup may then still have existed.
+    /// Whether the backup has all writes of the key's shard. If not, a key that is missing from the backup may still have existed.
     func covers(_ key: Key) -> Bool
     /// Calls `body` for each key that matches `filter`, including keys that may have expired.
     func forEachKey(in filter: KeyFilter, _ body: (Key, any ReadableRows) throws -> Void) throws

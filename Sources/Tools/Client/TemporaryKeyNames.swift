@@ -7,7 +7,7 @@ package struct TemporaryKeyNames {
     private static let digitCount = 16
     package static let draftPattern: String = "*" + draftLabel + String(repeating: "[0-9a-f]", count: digitCount)
 
-    /// Unique to this run.
+    /// Random hexadecimal digits that make this run's key names unique.
     private let digits = String(UInt64.random(in: 1 << 63 ... .max), radix: 16)
 
     package init() {}

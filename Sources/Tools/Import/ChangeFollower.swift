@@ -18,7 +18,7 @@ struct ChangeFollower {
     private var commands: CommandReader
     private var progress = ThrottledProgressLine()
     private var changeCount: Int = 0
-    /// The number of writes other than deletions. Those are not counted, since expiring keys cause them even in a source without clients.
+    /// The number of writes, not counting deletions, since expiring keys cause deletions even in a source without clients.
     private var writeCount: Int = 0
     private var nextSlotCheckAt: ContinuousClock.Instant = .now
 
@@ -75,7 +75,7 @@ struct ChangeFollower {
         try writer.save()
     }
 
-    /// The offset in the spool that the source has reached.
+    /// Returns the spool offset that corresponds to the source's current replication offset.
     private static func end(of link: ReplicaLink) throws -> Int {
         let (own, disconnectReason): (ImportState.Replication, String?) = link.status.withLock { ($0.replication, $0.disconnectReason) }
         do throws(QueryError) {
@@ -95,7 +95,7 @@ struct ChangeFollower {
         repeat {
             if let failure = link.status.withLock({ $0.failure }) { throw failure }
             if writer.state.share != nil, nextSlotCheckAt <= .now {
-                // This check only warns the operator early, so it may go unanswered. The check at the cut-over must get an answer.
+                // Ignore a failed request, since this check is only an early warning. The same check at the cut-over must get an answer.
                 if let share = try? link.server.slotOwnership() { try writer.checkSlots(share, of: link.server) }
                 nextSlotCheckAt = .now + .seconds(2)
             }

@@ -52,7 +52,7 @@ struct ChangeRequests {
         case ("XADD", 5...), ("XTRIM", 4...): return [withoutStreamOptions(words)]
         case ("XDELEX", 5...) where ["IDS", "KEEPREF"].contains(words[2].uppercasedText):
             return [[Bytes(word: "XDEL"), words[1]] + words.dropFirst(words[2].uppercasedText == "IDS" ? 4 : 5)]
-        // Up to Redis 7.0, this is the only record that a group has read a new entry. Decree's `XCLAIM` ignores `LASTID`.
+        // Up to Redis 7.0, only this `XCLAIM` shows that a group read a new entry. Decree ignores its `LASTID`, so add `XGROUP SETID`.
         case ("XCLAIM", 14) where words[12].uppercasedText == "LASTID" && words[13] == words[5] && words[9].integer == 1:
             return [words, [Bytes(word: "XGROUP"), Bytes(word: "SETID"), words[1], words[2], words[13]]]
         case ("FUNCTION", 3...): return [idempotent(function: words)]

@@ -8,7 +8,7 @@ import Synchronization
 /// thread appends, and another reads.
 final class ChangeSpool: Sendable {
     private struct Files {
-        /// The offset at which each file begins, ascending. The last one is open.
+        /// The stream offset at which each file begins, in ascending order. The last file is open for appending.
         var starts: [Int]
         var descriptor: Int32
         var end: Int
@@ -70,7 +70,7 @@ final class ChangeSpool: Sendable {
     func append(_ bytes: Bytes) throws(ExitFailure) {
         try files.withLock { (files) throws(ExitFailure) in
             if files.end - files.starts[files.starts.count - 1] >= Self.fileBytesMax {
-                // Sync the full file, since a crash may truncate only the last one.
+                // Sync this file before starting the next, so that a crash can truncate only the last file.
                 guard fsync(files.descriptor) == 0 else { throw OutputFile.failure("sync", folder) }
                 close(exchange(&files.descriptor, with: try Self.openFile(files.end, in: folder)))
                 files.starts.append(files.end)

@@ -101,7 +101,7 @@ package final class ClusterImport {
         return nil
     }
 
-    /// Makes a reader. Its closure captures `self` unowned, since the import's writer retains the closure. No reader outlives the import.
+    /// Creates a reader. Its closure captures `self` unowned to avoid a cycle through the writer. No reader outlives the import.
     private func reader(isHolding: Bool, isMerging: Bool) -> ImportReader {
         ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldExpiryTimes(isHolding: isHolding)) { [unowned self] in
             try refuse($0, $1)
@@ -218,7 +218,7 @@ package final class ClusterImport {
         do {
             if writer.state.phase == .writing { try writer.claimBand() }
         } catch let refusal as ExitFailure where !refusal.isUnavailable && state.layouts.isEmpty {
-            // Nothing has been written, so the next run may have other options.
+            // Nothing has been written, so remove the folder. The next run is then free to use different options.
             folder.remove()
             throw refusal
         }
@@ -250,7 +250,7 @@ package final class ClusterImport {
         try writer.flush()
     }
 
-    /// Returns the state with `server` as the source, if it has the source's replication history or its slots in the same Redis Cluster.
+    /// Returns `state` with `server` as its source, if `server` has the old source's replication history or its Redis Cluster slots.
     private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
         guard member != nil else { return try SourceHistory(named: server, state: state).adopted() }
         var adopted = state
@@ -329,14 +329,14 @@ package final class ClusterImport {
         return writer
     }
 
-    /// Refuses if the source ran `MIGRATE`: this import may have deleted a migrated key after the import of its new server wrote it.
+    /// Refuses the import if the source ran `MIGRATE`. This import may have deleted a key that the destination's import had written.
     private func checkMigrations(of server: SourceServer, _ state: ImportState) throws {
         let claims = try ImportClaims(target, key: state.claimsKey).all()
         guard state.isMerging || claims.contains(where: { $0.id != state.id }) else { return }
         guard let before = state.migrationCount, let count = try? server.migrationCount() else {
             return printNow("it is unknown whether MIGRATE moved keys from \(server.address): run --check --merge for each source")
         }
-        // After a failover or `CONFIG RESETSTAT`, the count begins again.
+        // Any change of the count, other than to 0, means a migration: a failover or `CONFIG RESETSTAT` restarts the count.
         guard count != before, count > 0 else { return }
         try refuse(
             "MIGRATE at \(server.address)",
@@ -368,7 +368,7 @@ package final class ClusterImport {
         case .server(let server):
             name = server.address.description
             if options.wantsAllPrimaries { share = try? server.slotOwnership() }
-        // The files may have changed since, or be gone.
+        // Prefer the saved source name, since the files may have been changed or deleted since the import began.
         case .files(let path): name = try (state?.isFromServer == false ? state?.source : nil) ?? Self.name(of: SourceFile.all(at: path))
         }
         if let state {

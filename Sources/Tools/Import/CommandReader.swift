@@ -10,7 +10,7 @@ struct CommandReader {
         let words: [Bytes]
     }
 
-    /// All commands before this offset have been returned. `database` is the one that is selected at this offset.
+    /// The stream offset before which all commands have been returned. `database` is the one that is selected at this offset.
     private(set) var offset: Int
     private(set) var database: Int64
 

@@ -1,6 +1,5 @@
 /// Tells an import when to stop following its source.
 struct CutOver {
-    /// Whether this process was itself started with `--cut-over`.
     let isOnCommandLine: Bool
     /// The folder in which another process asks for the cut-over.
     let folder: String

@@ -13,7 +13,7 @@ package final class ExpiryList {
     private struct Entry: Equatable {
         /// The key does not expire by itself before this time.
         var expiresAt: Int64 = .max
-        /// When to check a held key again. It has probably been deleted by then.
+        /// When to check again on a key with a held expiry time. The source has probably deleted the key by then.
         var reviewAt: Int64 = .max
         var isHeld: Bool = false
         var hasHeldFields: Bool = false
@@ -26,13 +26,13 @@ package final class ExpiryList {
         }
     }
 
-    /// How long before its expiry a key is held.
+    /// How long before a key would expire the import postpones (holds) its expiry time.
     private static let holdAheadMilliseconds: Int64 = 300_000
     /// How far a shard's time may be ahead of a node's clock.
     private static let skewMilliseconds: Int64 = 60_000
     private static let reviewMilliseconds: Int64 = 10_000
 
-    /// Whether the list has every key with a held time.
+    /// Whether the list has every key whose expiry time is held (postponed).
     package private(set) var isComplete: Bool = true
     private let path: String
     private let band: Range<Int64>
@@ -42,7 +42,8 @@ package final class ExpiryList {
     private var unsaved = ByteWriter()
     private var recordCount: Int = 0
 
-    /// While the key count is outside `keyCountRange`, all expiry times are held: few keys are quick to release, and many take too much memory.
+    /// Opens or creates the list. While its key count is outside `keyCountRange`, all expiry times are held: a few keys are quick to
+    /// release anyway, and tracking very many takes too much memory.
     package init(path: String, isNew: Bool, band: Range<Int64>, keyCountRange: Range<Int> = 1000..<4_000_000) throws {
         self.path = path
         self.band = band
@@ -69,12 +70,13 @@ package final class ExpiryList {
 
     // MARK: - Requests
 
-    /// Records the held expiry time in `words`, or replaces it by the true time if that is far away. Call `save` before sending `words`.
+    /// Records the expiry time that the command `words` sets. If the true time is far away, writes it into `words` in place of the held
+    /// time. Call `save` before sending `words`.
     package func recordExpiry(_ words: inout [Bytes], keys: [Key], at now: Int64) {
         switch words[0].uppercasedText {
         case "SET" where words.count == 5: recordExpiry(time: &words[4], of: keys[0], at: now)
         case "PEXPIREAT": recordExpiry(time: &words[2], of: keys[0], at: now)
-        // The times of fields are always held, since the conditions `GT` and `LT` compare them.
+        // Always hold the expiry times of hash fields, since `GT` and `LT` would otherwise compare a held time with a true one.
         case "HPEXPIREAT", "HSETEX", "HGETEX":
             add(Entry(reviewAt: now + Self.holdAheadMilliseconds, hasHeldFields: true), to: keys[0])
         case "RENAME", "RENAMENX", "COPY", "MOVE":
@@ -105,19 +107,20 @@ package final class ExpiryList {
 
     // MARK: - Reviews
 
-    /// The keys whose times have to be read from the cluster.
+    /// Returns the keys whose expiry times must be read from the cluster now, because they expire soon or are due for a check.
     package func dueKeys(at now: Int64) -> [Key] {
         entries.compactMap { $1.expiresAt <= now + Self.holdAheadMilliseconds || $1.reviewAt <= now ? $0 : nil }
     }
 
-    /// Holds a key that expires soon. `time` is its `PEXPIRETIME`. Returns the held time to write after `save`, or nil if none is needed.
+    /// Marks a key as held if it expires soon. `time` is its `PEXPIRETIME`. Returns the postponed expiry time to write after `save`, or nil
+    /// if the key does not expire soon.
     package func hold(_ key: Key, expiringAt time: Int64, at now: Int64) -> Int64? {
         guard time > 0, time <= now + Self.holdAheadMilliseconds else { return nil }
         add(Entry(isHeld: true), to: key)
         return time + band.lowerBound
     }
 
-    /// Updates a key's entry from its `PEXPIRETIME`. No request may be in flight.
+    /// Updates a key's entry from `time`, its `PEXPIRETIME` in the cluster. Call this only while no request is in flight.
     package func review(_ key: Key, expiringAt time: Int64, at now: Int64) {
         var entry = Entry()
         if band ~= time {

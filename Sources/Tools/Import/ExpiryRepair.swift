@@ -50,7 +50,7 @@ struct ExpiryRepair {
         try returnToStream()
     }
 
-    /// Ends the part that `rewrite` began, even if it was interrupted, so that the stream continues in a new part.
+    /// Makes the writer continue with the replication stream after a finished or interrupted `rewrite`, in a new `ImportPosition.part`.
     func returnToStream() throws {
         guard let database = writer.state.repair?.streamDatabase else { return }
         writer.state.repair?.streamDatabase = nil

@@ -2,14 +2,13 @@ import DecreeClient
 import DecreeRESP
 import DecreeRows
 
-/// Postpones the expiry of the keys in an `ExpiryList` shortly before it is due (see `HeldExpiryTimes`), and detects keys that it missed.
+/// Postpones the expiry of the keys in an `ExpiryList` shortly before they expire (see `HeldExpiryTimes`), and detects if it was too late.
 final class ExpiryWatch {
     private static let reviewInterval: Duration = .seconds(10)
 
     let list: ExpiryList
     private let target: ImportTarget
     private var reviewAt: ContinuousClock.Instant = .now
-    /// How many milliseconds the node's clock is ahead of this machine's.
     private var nodeClockLeadMilliseconds: Int64 = 0
 
     private var now: Int64 { ValueComparison.now + nodeClockLeadMilliseconds }
@@ -38,8 +37,8 @@ final class ExpiryWatch {
         try writer.save()
     }
 
-    /// Returns whether a key may have expired. If so, it records the writer's position as the start of a repair. So it must be called
-    /// before that position advances.
+    /// Returns whether a key may have expired in the cluster. If so, records the writer's position as the start of an `ExpiryRepair`. Call
+    /// this before that position advances.
     @discardableResult func checkForExpiredKeys(of writer: ImportWriter) throws -> Bool {
         guard list.mayHaveExpiredKeys(at: now) else { return false }
         let offset = writer.state.done.part < ChangeFollower.firstPart ? 0 : writer.state.done.offset
@@ -49,7 +48,7 @@ final class ExpiryWatch {
         return true
     }
 
-    /// Reviews the keys that are due to expire. No request may be in flight.
+    /// Postpones the expiry of the keys that are about to expire. Call this only while no request is in flight.
     func review(for writer: ImportWriter) throws {
         guard try checkForExpiredKeys(of: writer) || reviewAt <= .now else { return }
         try readClock()

@@ -36,7 +36,7 @@ struct HandshakeFailure {
                 "the certificate of \(address) is not one that an authority in \(authority) has issued to a server: name its authority with --source-tls"
             )
         }
-        // When a server refuses a client, its TLS alert may be lost in the connection reset.
+        // Treat a reset connection as a possible refusal too, since the reset may discard the server's TLS alert.
         guard text.contains("_ALERT_") || cause == nil || cause is IOError || text.contains("uncleanShutdown") else { return error }
         guard let own = access.certificate else {
             return QueryError("\(address) requires a client certificate: name one with --source-certificate")

@@ -8,7 +8,7 @@ import DecreeSharding
 struct HeldExpiryRelease {
     let target: ImportTarget
     let band: Range<Int64>
-    /// The imports that still hold the times of their keys in the same band.
+    /// The other imports whose keys still have held (postponed) expiry times in the same band.
     let others: [ImportClaims.Claim]
     let includesFields: Bool
 
@@ -31,7 +31,7 @@ struct HeldExpiryRelease {
           if time then redis.call('PEXPIREAT', key, time) end
         end
         """
-    /// Releases the held times in one `HSCAN` page of a hash. The script takes a cursor, and returns the next one.
+    /// A script that restores the true expiry times of the fields in one `HSCAN` page. It takes a cursor, and returns the next one.
     private static let fieldsScript: String = """
         if redis.call('TYPE', KEYS[1]).ok ~= 'hash' then return '0' end
         local page = redis.call('HSCAN', KEYS[1], ARGV[1], 'COUNT', 200, 'NOVALUES')
@@ -42,7 +42,7 @@ struct HeldExpiryRelease {
         return page[1]
         """
 
-    /// Releases the keys in `list`, or without one scans all keys.
+    /// Restores the true expiry times of the keys in `list`. If `list` is nil, scans all keys instead.
     func run(_ list: ExpiryList?, progress: (_ keyCount: Int) -> Void) throws {
         var keyCount = 0
         func releaseKeys(_ keys: [Bytes], in database: Database) throws {
@@ -72,10 +72,10 @@ struct HeldExpiryRelease {
 
     private func belongsToThisImport(_ key: Bytes) -> Bool { !others.contains { $0.covers(key) } }
 
-    /// Whether a time is in the band. An error counts as held, so that the script checks the key.
+    /// Whether an expiry time lies in this import's band of held times. True for an error reply, so that the script checks the key.
     private func isHeld(_ time: Reply) -> Bool { if case .integer(let time) = time { band ~= time } else { true } }
 
-    /// The hashes that may have held fields. It leaves out those that fit one `HSCAN` page and have none.
+    /// Returns the hashes whose fields may have held expiry times. A hash is ruled out only if it fits in one `HSCAN` page.
     private func hashesThatMayHoldFields(_ keys: [Bytes], in database: Database) throws -> [Bytes] {
         let options = ["0", "COUNT", "200", "NOVALUES"].map(Bytes.init(word:))
         let pages = try target.ask(keys.map { [Bytes(word: "HSCAN"), $0] + options }, in: database)

@@ -9,7 +9,7 @@ import DecreeRows
 final class HeldExpiryTimes {
     /// The range of all held times, in milliseconds since 1970. It ends before the year 9999, which applications use for "never".
     static let range: Range<Int64> = (160 << 40)..<(224 << 40)
-    /// A band covers the times up to the year 2109. Later times are not shifted.
+    /// The width of one import's range of held times. It fits true times up to the year 2109, and later times are not shifted.
     private static let bandWidth: Int64 = 1 << 42
     static let bands: [Range<Int64>] = stride(from: range.lowerBound, to: range.upperBound, by: Int(bandWidth)).map { $0..<$0 + bandWidth }
 
@@ -31,7 +31,7 @@ final class HeldExpiryTimes {
 
     let isHolding: Bool
     var band: Range<Int64> = HeldExpiryTimes.bands[0]
-    /// Whether a hash field's expiry time lay beyond the year 2109, and so was not shifted. It then compares as earlier than held times.
+    /// Whether some hash field expires after the year 2109. Its time was not shifted, so it wrongly compares as earlier than held times.
     var hasLateFields: Bool = false
     private(set) var hasHeldKeys: Bool = false
     private(set) var hasHeldFields: Bool = false
@@ -43,7 +43,7 @@ final class HeldExpiryTimes {
         guard isHolding else { return Bytes(word: max(time, 1)) }
         guard time < band.count else {
             if isForField, time < Self.range.upperBound { hasLateFields = true }
-            // A true time must not fall into the range of held times.
+            // Clamp an unshifted time that falls into the range of held times, so that it is not mistaken for a held time.
             return Bytes(word: Self.range ~= time ? Self.range.lowerBound - 1 : time)
         }
         if isForField { hasHeldFields = true } else { hasHeldKeys = true }

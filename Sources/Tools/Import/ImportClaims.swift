@@ -7,7 +7,8 @@ import DecreeRows
 import DecreeSharding
 import Foundation
 
-/// The imports of a cluster that hold times (see `HeldExpiryTimes`). The list is a key of the cluster, since they may run on different machines.
+/// The list of imports that postpone expiry times in a cluster (see `HeldExpiryTimes`). It is stored in a key of that cluster, since the
+/// imports may run on different machines.
 ///
 /// Each held time belongs to one import: two imports share a band only if their sources have different slots of one Redis Cluster.
 struct ImportClaims {
@@ -15,11 +16,11 @@ struct ImportClaims {
         let id: String
         let source: String
         let replicationID: String?
-        /// Nil unless the source is a node of a Redis Cluster.
+        /// The source's node ID. Nil unless the source is a node of a Redis Cluster.
         let node: String?
         let slots: [ClosedRange<Int>]?
         let band: Range<Int64>
-        /// A finished claim stays until all primaries of its Redis Cluster are imported.
+        /// The import's phase. A finished import keeps its claim until all primaries of its Redis Cluster are imported.
         var phase: ImportState.Phase = .writing
 
         func covers(_ key: Bytes) -> Bool {
@@ -32,8 +33,8 @@ struct ImportClaims {
     }
 
     private static let name = Bytes(word: ImportWriter.markerName + "claims")
-    /// Replaces the claims if they are unchanged. The key is a list of chunks of JSON, since the cluster may accept only short values. The
-    /// arguments are the number of old chunks, the old chunks and the new ones.
+    /// A script that replaces the claims if they are unchanged. Its key is a list of chunks of JSON, since the cluster may accept only
+    /// short values. The arguments are the number of old chunks, the old chunks and the new ones.
     private static let compareAndSet: String = """
         local last = 1 + tonumber(ARGV[1])
         if table.concat(redis.call('LRANGE', KEYS[1], 0, -1)) ~= table.concat(ARGV, '', 2, last) then return 0 end
@@ -59,7 +60,7 @@ struct ImportClaims {
 
     func all() throws -> [Claim] { try change { $0 } }
 
-    /// Adds the import to the list unless it is there already, and returns its band.
+    /// Adds the import to the list unless it is there already. Returns its band: the range into which it shifts expiry times.
     func claim(for state: ImportState) throws -> Range<Int64> {
         try change { claims in
             if let own = claims.first(where: { $0.id == state.id }) { return own.band }
@@ -88,7 +89,8 @@ struct ImportClaims {
         }
     }
 
-    /// Chooses a band. No import joins a band whose times are being released, since the release would not know about it.
+    /// Chooses the range for a new import's held expiry times. It skips a band that is being released, since the releasing import would not
+    /// know about the new one.
     private static func band(for state: ImportState, beside others: [Claim]) throws(ExitFailure) -> Range<Int64> {
         let wanted = state.band.map { [$0] } ?? HeldExpiryTimes.bands
         for band in wanted where others.allSatisfy({ $0.band != band || $0.phase == .writing && $0.isInCluster(of: state.share) }) {
@@ -122,8 +124,8 @@ struct ImportClaims {
 
     func remove(_ id: String) throws { try change { claims in claims.removeAll { $0.id == id } } }
 
-    /// Updates the claims by compare-and-set. `body` runs again if another import was faster, or if a reply is lost. In the latter case it
-    /// may see its own change.
+    /// Updates the claims by compare-and-set. `body` runs again if another import changed them first, or if a reply is lost. After a lost
+    /// reply, `body` may see its own earlier change.
     private func change<Value>(_ body: (inout [Claim]) throws -> Value) throws -> Value {
         Self.updateLock.lock()
         defer { Self.updateLock.unlock() }

@@ -3,7 +3,7 @@ import DecreeClusterFile
 import DecreeRows
 import DecreeSharding
 
-/// Removes an import's markers, held times and claim from the cluster. Each step is idempotent.
+/// Deletes an import's marker keys and claim from the cluster, and restores the true expiry times. Each step is idempotent.
 struct ImportCleanup {
     let target: ImportTarget
 
@@ -31,7 +31,7 @@ struct ImportCleanup {
             throw ExitFailure.configuration("\(folder.path) has an import of \(state.source) into \(state.cluster): name another --data")
         }
         let claims = try ImportClaims(target, key: state.claimsKey)
-        // Record the loss first, so that the import can't resume without its markers if this command is interrupted.
+        // First record that the markers will be gone, so that the import can't resume without them if this command is interrupted.
         var lost = state
         lost.hasLostKeys = true
         try folder.save(lost)

@@ -11,7 +11,7 @@ final class ImportComparison {
     private struct PendingQuestion {
         let key: RDBFileReader.Key
         let question: ValueComparison.Question
-        /// Whether this is the key's last question, the one about its expiry.
+        /// Whether this is the last read for its key, which compares the expiry time.
         let isLast: Bool
     }
 
@@ -28,9 +28,9 @@ final class ImportComparison {
     private var difference: String?
     private var differenceCount: Int = 0
     private var keyCount: Int = 0
-    /// Whether the cluster still has held times or markers of an import.
+    /// Whether an unfinished import has left marker keys or held (postponed) expiry times in the cluster.
     private(set) var isUnfinished: Bool = false
-    /// How many of the source's keys each database of the cluster has, without those that may expire before they are counted.
+    /// For each database, the number of source keys found in the cluster. Keys that may expire before the final count are left out.
     private var foundCounts: [UInt64: Int64] = [:]
 
     init(_ target: ImportTarget, allowsOtherKeys: Bool) {
@@ -83,7 +83,7 @@ final class ImportComparison {
 
     private func compare(_ key: RDBFileReader.Key, _ reader: inout RDBFileReader, hasExactTimes: Bool) throws {
         keyCount += 1
-        // Before RDB version 10, a replica's TTLs count from when it receives a command.
+        // In servers older than RDB version 10, a replica's TTL starts only when the command arrives, so allow a tolerance.
         var value = ValueComparison(
             key: key.name, toleranceMilliseconds: reader.version < 10 || !hasExactTimes ? 60_000 : 0)
         let hasDatabase = key.database < Database.count
@@ -156,7 +156,7 @@ final class ImportComparison {
                     return hash % passCount == pass && !hashes.contains(hash) && $0.firstRange(of: marker) == nil
                 }
                 for (key, reply) in zip(others, try target.ask(others.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)) {
-                    // A held key may have expired in the source, and its deletion may not have arrived yet.
+                    // Skip a key whose true expiry time has passed, since its deletion may not have arrived from the source yet.
                     guard case .integer(let time) = reply, time == -1 || HeldExpiryTimes.released(time) > ValueComparison.now else {
                         continue
                     }

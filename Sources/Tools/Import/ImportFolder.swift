@@ -8,13 +8,13 @@ final class ImportFolder {
     private static let lockName: String = "import.lock"
     private static let cutOverLockName: String = "cut-over.lock"
 
-    /// Serializes `isLocked`. It briefly takes the lock that it tests, which another thread would mistake for an owner.
+    /// Serializes calls of `isLocked`, which briefly takes the file lock to test it. A concurrent call would see the folder as locked.
     private static let lockProbeMutex = Mutex<Void>(())
 
     let path: String
 
     private var lock: Int32 = -1
-    /// Locked by a process that waits for the cut-over. The lock ends with its process, so no stale request remains.
+    /// The file that a process locks to request the cut-over. The lock ends with that process, so no stale request remains.
     private var cutOverLockDescriptor: Int32 = -1
 
     var snapshotPath: String { path + "/snapshot.rdb" }

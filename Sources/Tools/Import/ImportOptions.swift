@@ -15,7 +15,7 @@ package struct ImportOptions: Sendable {
     /// Whether to import a whole Redis Cluster. With `--merge` alone, only the named node's slots are imported, so that each primary can be
     /// imported by a separate command.
     var takesAllPrimaries: Bool { !merges || wantsAllPrimaries }
-    /// Whether to discard an existing import. With `--cut-over` it is finished instead, even if `--flush` is given too.
+    /// Whether to discard an existing import and begin again. `--cut-over` finishes the import instead, even together with `--flush`.
     var startsOver: Bool { flushes && !cutsOver }
 
     /// The saved state to resume. Nil unless the folder has a single-source import that this command continues.

@@ -112,7 +112,7 @@ struct ImportReader {
 
     /// The requests for one of the source's commands. Nil if the command is refused.
     func requests(for command: CommandReader.Command, part: Int) throws -> [ImportRequest]? {
-        // These commands occur only during a slot migration. Skipping them would not bring the keys back.
+        // Fail the import: these commands occur only during a slot migration, and skipping them would not bring the moved keys back.
         if limits.isMerging, ["RESTORE-ASKING", "CLUSTER", "TRIMSLOTS"].contains(command.words[0].uppercasedText) {
             throw SlotOwnership.slotsMovedFailure(at: "the source")
         }

@@ -8,7 +8,7 @@ import DecreeSharding
 struct ImportRequest {
     enum Kind: Hashable {
         case batchable
-        /// Sent with no other request in flight: it uses another database, or the leader runs it as a script, which has a time limit.
+        /// Must be sent with no other request in flight, because it uses a second database, or runs as a script with a time limit.
         case alone
         /// Affects all shards, so it can't be in a transaction. It is idempotent.
         case clusterWide(deletesKeys: Bool)
@@ -113,7 +113,7 @@ struct ImportLimits {
             }
             return request([], .clusterWide(deletesKeys: true))
         case "FUNCTION", "SCRIPT": return request([], .clusterWide(deletesKeys: false))
-        // Redis 6 and older may pass on a script instead of its effects.
+        // Redis 6 and older may replicate a script itself instead of its effects.
         case "EVAL", "EVALSHA": return request(words.count > 3 && words[2].integer != 0 ? words[3] : [], .alone)
         default: break
         }
@@ -124,7 +124,7 @@ struct ImportLimits {
         let parsed = try CopiedArguments(words).with { try parser.parse(command, $0, in: database) }
         let keys = parsed.operation?.routedKeys.all ?? []
         try checkShard(of: keys)
-        // Send a command with key patterns alone too, since the matching keys may be in any of `ImportWriter`'s lanes.
+        // A command with key patterns must also be sent alone, since the matching keys may be in any of `ImportWriter`'s lanes.
         let needsScript = parsed.operation.map { $0.needsProcedure || $0.hasKeyPatterns } ?? false
         let isAlone = needsScript || keys.contains { Database(of: $0) != database }
         let key = keys.first.map(Database.name) ?? words.dropFirst().first ?? []

@@ -2,14 +2,15 @@ import DecreeRows
 
 /// A request's position in the source. The same source yields the same requests at the same positions in every run.
 struct ImportPosition: Codable, Hashable, Comparable {
-    /// The index of the source's file. A running server's changes come after its snapshot. Each scan and each repair is a part too.
+    /// The index of the section of the source's data. Each file is one section, as is each scan, each repair, and the stream of changes
+    /// after a server's snapshot.
     var part: Int = 0
     /// The byte offset of the key or command within that part.
     var offset: Int = 0
     /// The number of the request for that key or command, from 1.
     var index: Int = 0
 
-    /// The position of an idempotent request that the import generates itself.
+    /// A placeholder position, for the idempotent requests that the import generates itself.
     static let idempotent = ImportPosition()
 
     static func < (left: ImportPosition, right: ImportPosition) -> Bool {
@@ -32,7 +33,7 @@ struct ImportState: Codable, Hashable {
         /// `--flush` has yet to empty the cluster.
         case flushing
         case writing
-        /// All requests are done. The markers still have to be removed, and the held times released.
+        /// All requests are done. The marker keys still have to be deleted, and the true expiry times restored.
         case finishing
         case finished
     }
@@ -43,7 +44,7 @@ struct ImportState: Codable, Hashable {
         let offset: Int
     }
 
-    /// The cluster's shards at one time: the lowest key of each, and the name of a marker in its key range.
+    /// The cluster's shards at one time: each shard's lowest key, and the name of the marker key that records the import's progress there.
     struct Layout: Codable, Hashable {
         let lowerBounds: [Bytes]
         let markers: [Bytes]
@@ -60,15 +61,15 @@ struct ImportState: Codable, Hashable {
 
     /// A pending repair: keys may have expired in the cluster before their changes arrived. See `ExpiryRepair`.
     struct Repair: Codable, Hashable {
-        /// The offset of the first change that may have missed its key, and the database that is selected there.
+        /// The stream offset of the first change whose key may have already expired in the cluster. `database` is the one selected there.
         let offset: Int
         var database: Int64
         var lapseCount: Int = 0
-        /// The database with which the stream continues. Set only while keys are being rewritten.
+        /// The database to select when the replication stream resumes. Set only while the repair is rewriting keys.
         var streamDatabase: Int64?
     }
 
-    /// Advice for an import that can't continue. It qualifies `--flush`, which would also delete keys that no source has.
+    /// Advice for an import that can't continue. It warns that `--flush` also deletes the keys that did not come from a source.
     static let startOverAdvice: String =
         "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
 
@@ -87,28 +88,28 @@ struct ImportState: Codable, Hashable {
     /// The source's slots in a Redis Cluster, read before its snapshot.
     var share: SlotOwnership?
     var hasMovedSlots: Bool?
-    /// The `migrationCount` of a source outside a Redis Cluster, before its snapshot.
+    /// How often the source had run `MIGRATE` before its snapshot. Only for a source outside a Redis Cluster.
     var migrationCount: Int?
-    /// The key of `ImportClaims`, and the band that the import claimed there.
+    /// The key that stores `ImportClaims`. `band` is the range for held expiry times that this import claimed there.
     var claimsKey: Bytes?
     var band: Range<Int64>?
     var hasLateFields: Bool?
-    /// Whether the `ExpiryList` has all keys with held times. Nil for an import without that list, which holds every time.
+    /// Whether the `ExpiryList` has every key with a held expiry time. Nil if the import has no such list, and so holds all expiry times.
     var listsAllHeldKeys: Bool?
     var repair: Repair?
-    /// All requests up to this position are done, and `database` is selected there. The markers record which later ones are done.
+    /// The position up to which all requests are done. `database` is the one selected there. Marker keys record any later progress.
     var done = ImportPosition()
     var database: Int64 = 0
     /// The shard layouts that the import has written under, oldest first.
     var layouts: [Layout] = []
     /// The databases in which the import may have written marker keys.
     var databases: Set<UInt8> = []
-    /// Whether a marker was written since the last flush. If so, a cluster without markers has lost the import's keys.
+    /// Whether the import has written a marker key since the last flush. If so, missing markers mean that the cluster has lost its keys.
     var hasMarkers: Bool = false
     var hasLostKeys: Bool = false
     var holdsKeys: Bool = false
     var holdsFields: Bool = false
-    /// Keys and commands that were left out, or have failed.
+    /// The number of keys and commands that were skipped or failed.
     var skippedCount: Int = 0
     /// Describes a request that failed inside its transaction and stopped the import. No later run sends it again.
     var failure: String?
@@ -117,6 +118,7 @@ struct ImportState: Codable, Hashable {
 
     func hasSource(_ name: String) -> Bool { name == source || name == promotedSource }
 
-    /// The range of this import's held times, or nil if none is held. An import begun by release 0.3.0 has no claim, and uses all bands.
+    /// The range that this import has shifted expiry times into, or nil if it has shifted none. An import begun by release 0.3.0 has no
+    /// band of its own, and uses the whole range.
     var heldRange: Range<Int64>? { holdsKeys || holdsFields ? band ?? HeldExpiryTimes.range : nil }
 }

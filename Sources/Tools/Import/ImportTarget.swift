@@ -10,7 +10,7 @@ import DecreeRows
 import DecreeSharding
 import Foundation
 
-/// The cluster that an import or a key restore writes to. If a node fails, it fails over to another one.
+/// The cluster that an import or a key restore writes to. When the current node fails, requests go to another node.
 package final class ImportTarget {
     /// The error codes after which the same request may succeed.
     private static let transientErrors: Set<QueryError.Code?> = [
@@ -59,7 +59,7 @@ package final class ImportTarget {
         }
     }
 
-    /// A key of the shard that owns `key`, whose name ends with `name`.
+    /// Returns a key that ends with `name`, and belongs to the same shard as `key`.
     func key(named name: Bytes, inShardOf key: Key) -> Bytes {
         let names = keyInEachShard(named: name)
         let shard = cluster.ordinal(owning: key)
@@ -108,8 +108,8 @@ package final class ImportTarget {
     /// Sends the requests, and retries after a failure. They must be idempotent.
     func ask(_ requests: [[Bytes]], in database: Database) throws -> [Reply] { try retrying { _ in try attempt(requests, in: database) } }
 
-    /// Sends requests that no marker guards. An unknown outcome is fatal instead of causing a failover, since the node could still execute
-    /// them after later writes through another node.
+    /// Sends requests that no marker key protects from running late. If their outcome is unknown, it throws instead of failing over, since
+    /// the old node could still execute them after newer writes.
     func attemptWithoutFailover(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
         let client = try client(0)
         client.send(Self.bytes(of: requests, in: database))

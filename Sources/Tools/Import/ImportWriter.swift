@@ -20,7 +20,7 @@ final class ImportWriter {
     private struct Transaction {
         let database: Database
         var requests: [ImportRequest] = []
-        /// The position that each lane's marker gets.
+        /// For each lane, the position that this transaction writes into the lane's marker key.
         var markerPositions: [(lane: Lane, position: ImportPosition)] = []
     }
 
@@ -42,7 +42,7 @@ final class ImportWriter {
     private let refuse: (_ messageSubject: String, _ reason: String) throws -> Void
     private var batch: [ImportRequest] = []
     private var size: (words: Int, bytes: Int) = (0, 0)
-    /// The last known position in each lane's marker.
+    /// For each lane, the last position that its marker key is known to hold.
     private var markers: [Lane: ImportPosition] = [:]
 
     private(set) var expiryWatch: ExpiryWatch?
@@ -91,9 +91,9 @@ final class ImportWriter {
         lastSaved = (state, .now)
     }
 
-    /// Claims a band for the held times. Call it before creating the first request.
+    /// Reserves a range (band) into which this import shifts expiry times. Call it before creating the first request.
     func claimBand() throws {
-        // An import by scan holds no times, but still needs a claim: claims also track which primaries of a Redis Cluster are imported.
+        // An import by scan shifts no expiry times, but needs a claim too: claims also track which Redis Cluster primaries are imported.
         guard times.isHolding || state.isFromServer else { return }
         times.hasLateFields = times.hasLateFields || state.hasLateFields == true
         if state.band == nil, let range = state.heldRange { return times.band = range }
@@ -104,7 +104,6 @@ final class ImportWriter {
         try save()
     }
 
-    /// Opens the `ExpiryList`, if the import has one.
     func openExpiryWatch() throws {
         guard state.listsAllHeldKeys != nil, let band = state.band else { return }
         expiryWatch = try ExpiryWatch(try ExpiryList(path: folder.expiryListPath, isNew: state.layouts.isEmpty, band: band), target)
@@ -113,7 +112,7 @@ final class ImportWriter {
     /// Postpones the expiry of keys that are about to expire. Long work that sends no requests must call this regularly.
     func reviewExpiries() throws { try expiryWatch?.review(for: self) }
 
-    /// Throws if the source's slots have changed or are migrating. In the stream, a key that moves to another primary looks deleted.
+    /// Throws if the source's hash slots have changed or are migrating, since the replication stream shows a moved key as deleted.
     func checkSlots(_ current: SlotOwnership?, of server: SourceServer) throws {
         if let current, !current.isMigrating, current.slots == state.share?.slots { return state.share = current }
         state.hasMovedSlots = true
@@ -142,7 +141,8 @@ final class ImportWriter {
         if request.kind == .alone { try flush() }
     }
 
-    /// Sends a cluster-wide request. No marker covers it, so the state is saved before and after: it can only repeat as the last request.
+    /// Sends a request that affects all shards. No marker key records its completion, so the state is saved before and after it. After a
+    /// crash, it can then be repeated only if nothing was sent after it.
     private func send(clusterWide request: ImportRequest, deletesKeys: Bool) throws {
         if deletesKeys {
             if let other = try ImportClaims(target, key: state.claimsKey).all().first(where: { $0.id != state.id }) {
@@ -187,7 +187,7 @@ final class ImportWriter {
         }), let (refused, reason) = refusal {
             rest.removeAll(where: isDone)
             if refused.count > 1 {
-                // The transaction was refused as a whole, so split it.
+                // The whole transaction was refused and had no effect, so retry each half separately.
                 try write(Array(rest.prefix(rest.count / 2)))
                 return try write(Array(rest.dropFirst(rest.count / 2)))
             }
@@ -200,7 +200,7 @@ final class ImportWriter {
         }
     }
 
-    /// The lanes of the requests that span shards. They share one transaction, since separate ones would not keep the order.
+    /// Returns the lanes that cross-shard requests use. These lanes share one transaction, since separate ones could commit out of order.
     private func crossShardLanes(of requests: [ImportRequest]) -> Set<Lane> {
         let layout = state.layouts.count - 1
         var joined: Set<Lane> = []
@@ -234,7 +234,7 @@ final class ImportWriter {
                 let watch = [Bytes(word: "WATCH")] + transaction.markerPositions.map { marker($0.lane) }
                 client.send(ImportTarget.bytes(of: [watch], in: transaction.database))
             }
-            // Wait for the reply to `WATCH` before sending the transaction. A delayed `WATCH` would miss the fence.
+            // Wait for the reply to `WATCH` before sending the transaction. A delayed `WATCH` would miss the marker change that aborts it.
             for (_, client) in wave {
                 if let error = try target.replies(1, from: client)[0].errorText { throw ExitFailure.unavailable("WATCH fails: \(error)") }
             }
@@ -288,7 +288,7 @@ final class ImportWriter {
         return (1...requests.count ~= index ? [requests[index - 1]] : requests, text)
     }
 
-    /// Saves the state before requests are sent. It has to name every marker before that is written, and record that times are held.
+    /// Updates and saves the state before `requests` are sent. The saved state must already list their marker keys and held expiry times.
     private func prepare(for requests: [ImportRequest]) throws {
         let before = state
         let shards = target.cluster.owners
@@ -316,7 +316,7 @@ final class ImportWriter {
 
     private func positionRequest(_ lane: Lane) -> [Bytes] { [Bytes(word: "HGET"), marker(lane), Bytes(word: "position")] }
 
-    /// Records the position that was read from a lane's marker. A marker never moves backwards, so it throws if this one has.
+    /// Records the position that was read from a lane's marker key. Throws if it has moved backwards, which means that keys were lost.
     private func recordMarkerPosition(_ reply: Reply, of lane: Lane) throws {
         let position = reply.bulk.flatMap(ImportPosition.init(text:))
         guard let known = markers[lane], position.map({ $0 < known }) ?? true else { return markers[lane] = position }
@@ -329,7 +329,7 @@ final class ImportWriter {
         .configuration("the cluster no longer has what the import in \(folder.path) has written: \(ImportState.startOverAdvice)")
     }
 
-    /// Throws if another client has deleted a marker, as `FLUSHALL` does.
+    /// Throws if another client has deleted one of the marker keys that record the import's progress, as `FLUSHALL` does.
     func verifyMarkers() throws { try target.retrying { _ in try fence(Array(markers.keys)) } }
 
     func removeMarkers() throws {

@@ -13,11 +13,11 @@ final class PrimaryGroup: Sendable {
             group.start.wait()
         }
 
-        /// True once all primaries had no writes at the same time. Another one may then be cut over already, so this import has to end too.
+        /// Whether all primaries have been idle at the same time. One may then be cut over already, so this import must end too.
         var isEnding: Bool { group.progress.withLock { $0.quiet.count == group.count } }
 
-        /// Reports this primary's state, and returns whether all were quiet at the same time. One quiet primary does not show that the
-        /// application has stopped.
+        /// Records whether this primary is idle, and returns whether all primaries have been idle at the same time. One idle primary does
+        /// not show that the application has stopped.
         func report(isQuiet: Bool) -> Bool {
             group.progress.withLock { progress in
                 if isQuiet { progress.quiet.insert(index) } else if progress.quiet.count < group.count { progress.quiet.remove(index) }
@@ -58,14 +58,14 @@ final class PrimaryGroup: Sendable {
         changes.signal()
     }
 
-    /// Waits until every member is ready or has ended, and only then throws the first failure.
+    /// Waits until every primary's import is ready or has ended, and only then throws the first failure.
     func waitUntilReady() throws {
         while progress.withLock({ $0.ready.count }) < count { changes.wait() }
         for result in progress.withLock({ $0.results }) { _ = try result.get() }
     }
 
-    /// Starts the members, and returns the number of keys and commands that they skipped. Throws at the first failure: the process's exit
-    /// then interrupts the other members.
+    /// Starts the primaries' imports, and returns the number of keys and commands that they skipped. Throws at the first failure, and
+    /// leaves it to the process's exit to stop the other imports.
     func run() throws -> Int {
         for _ in 0..<count { start.signal() }
         while true {

@@ -22,10 +22,11 @@ struct RedisClusterImport {
     private let options: ImportOptions
     private let isNew: Bool
     private var record: Record
-    /// Whether an earlier run cut over some primaries. The others had no writes then, and stop too: following only them would lose changes.
+    /// Whether an earlier run has cut over some primaries. The rest were idle then, and must stop too, since following only some primaries
+    /// would lose changes.
     private var isEnding: Bool = false
 
-    /// Nil unless the folder has an import of a Redis Cluster, or one has to begin. The caller has locked the folder.
+    /// Resumes or begins the import of a whole Redis Cluster. Nil if this is another kind of import. The caller must have locked `folder`.
     init?(_ seed: SourceServer, _ folder: ImportFolder, _ target: ImportTarget, _ options: ImportOptions) throws {
         self.seed = seed
         self.folder = folder
@@ -64,7 +65,7 @@ struct RedisClusterImport {
                 + "name another --data, or end that one with --cut-over or --abandon")
     }
 
-    /// Throws if the folder's import is of another source. A server that does not answer is accepted, since it may be one of the nodes.
+    /// Throws if `folder` has an unfinished import from a different source. An unreachable server passes, since it may be one of the nodes.
     static func check(_ source: ClusterImport.Source, fits folder: ImportFolder) throws {
         guard let record: Record = try? ImportFolder.read(folder.primariesPath) else { return }
         if case .server(let server) = source {
@@ -74,7 +75,7 @@ struct RedisClusterImport {
         throw unfinishedImportFailure(record, in: folder)
     }
 
-    /// Frees the folder for an import of another kind.
+    /// Clears the folder, so that an import from a single source can use it.
     static func clearForOtherImport(_ folder: ImportFolder, _ options: ImportOptions) throws {
         if !options.startsOver, let record: Record = try ImportFolder.read(folder.primariesPath), !record.isFinished {
             throw unfinishedImportFailure(record, in: folder)
@@ -82,7 +83,6 @@ struct RedisClusterImport {
         try remove(from: folder)
     }
 
-    /// The folders of the primaries.
     static func primaryFolders(of folder: ImportFolder) throws -> [ImportFolder] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
         return try names.filter { $0.hasPrefix(prefix) }.sorted().map { try ImportFolder("\(folder.path)/\($0)") }

@@ -12,7 +12,6 @@ final class ReplicaLink: Sendable {
         var server: SourceServer
         var replication: ImportState.Replication
         var replicas: [SourceServer] = []
-        /// Why there is no connection.
         var disconnectReason: String?
         /// The error that ended the link permanently.
         var failure: ExitFailure?
@@ -46,7 +45,7 @@ final class ReplicaLink: Sendable {
         do { return try resumeStream(at: server) } catch {
             let known = status.withLock { $0 }
             guard let promoted = known.replicas.first(where: { $0.failoverOffset(of: known.replication.id) != nil }) else { throw error }
-            // Unless the source's own error is final, keep retrying: it may come back with the changes that this replica lacks.
+            // If the replica refuses, give up only if the source's error is final too: it may return with the missing changes.
             do { return try resumeStream(at: promoted) } catch let refusal {
                 throw error is ExitFailure ? refusal : QueryError("\(error). \(refusal)")
             }
@@ -84,8 +83,8 @@ final class ReplicaLink: Sendable {
         return stream
     }
 
-    /// Whether the last bytes of the spool change no data. A former primary keeps sending pings and Sentinel messages, which its promoted
-    /// replica lacks.
+    /// Whether the last `byteCount` bytes of the spool contain no write. A former primary keeps sending pings and Sentinel messages, which
+    /// its promoted replica never gets.
     private func hasNoChange(inLast byteCount: Int) -> Bool {
         var reader = CommandReader(name: "the source's stream", at: spool.end - byteCount, read: spool.bytes)
         while let commands = try? reader.next() {
@@ -99,14 +98,14 @@ final class ReplicaLink: Sendable {
         var acknowledgeAt: ContinuousClock.Instant = .now
         var askAt: ContinuousClock.Instant = .now
         while heardAt.duration(to: .now) < .seconds(SourceServer.silenceSecondsMax) {
-            // The server drops a silent replica, so acknowledge, but always offset 0. An import can't take over, and otherwise `FAILOVER`
-            // would choose it, and `WAIT` would count it.
+            // Send acknowledgements, since the server drops a silent replica. Always send offset 0, so that `FAILOVER` never chooses the
+            // import and `WAIT` never counts it.
             if acknowledgeAt <= .now {
                 stream.client.send(Reply.request(["REPLCONF", "ACK", "0"]))
                 acknowledgeAt = .now + .milliseconds(500)
             }
             if askAt <= .now {
-                // Remember recent replicas too: a promoted one leaves the primary's list, perhaps before this connection ends.
+                // Also keep recently listed replicas: a promoted one may leave the primary's list before this connection ends.
                 if let replicas = try? server.replicas() {
                     status.withLock { status in
                         let former = status.replicas.filter { old in !replicas.contains { $0.address == old.address } }

@@ -6,17 +6,17 @@ import Foundation
 
 /// Follows a server that forbids replication, by scanning it repeatedly and writing what has changed.
 ///
-/// No expiry time is held. If a key expires in the cluster although the source renewed it, the next scan writes the whole key.
+/// Expiry times are not postponed. If a key expires in the cluster although the source renewed it, the next scan rewrites the whole key.
 struct ScanFollower {
     /// The time and the source's write counter when a scan began.
     struct Start {
         let time: ContinuousClock.Instant = .now
-        /// Changes with each write. Nil if the server does not count its writes.
+        /// A value that changes with each write to the server. Nil if the server does not count its writes.
         let writeCounter: String?
 
         init(_ server: SourceServer) {
             let fields = (try? server.info("persistence")) ?? [:]
-            // A proxy may always answer 0.
+            // Treat 0 as having no counter, since a proxy may always answer 0.
             let count = fields["rdb_changes_since_last_save"] ?? "0"
             writeCounter = count == "0" ? nil : "\(count) since \(fields["rdb_last_save_time"] ?? "")"
         }
@@ -40,8 +40,8 @@ struct ScanFollower {
         unlink(folder.snapshotPath)
     }
 
-    /// Follows the source until the cut-over is requested, and the source has had no write since a scan began. `first` is the start of this
-    /// run's first scan.
+    /// Rescans the source until the cut-over is requested and a whole scan has passed without a write to the source. `first` is the start
+    /// of this run's first scan.
     func follow(_ cutOver: CutOver, first: Start?) throws {
         var digests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
         var writeCounter = first?.writeCounter

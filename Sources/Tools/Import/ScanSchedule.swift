@@ -9,7 +9,7 @@ package struct ScanSchedule {
     private var scannedAt: Instant
     private var scanDuration: Duration = .zero
 
-    /// The pause after a scan is at least this many times the scan's duration.
+    /// The minimum ratio of the pause after a scan to the duration of that scan.
     private static let pauseFactor: Int = 4
     private static let pollIntervalMin: Duration = .seconds(1)
     private static let pollIntervalMax: Duration = .seconds(60)

@@ -14,7 +14,7 @@ struct SlotOwnership: Codable, Hashable {
     private(set) var slots: [ClosedRange<Int>] = []
     /// The other primaries that have slots.
     private(set) var others: [Primary] = []
-    /// The source or its primary. Nil without slots.
+    /// The source itself, or its primary if it is a replica. Nil if that node has no hash slots.
     private(set) var own: Primary?
     var isMigrating: Bool = false
     /// The source's node ID in the Redis Cluster.
@@ -24,7 +24,7 @@ struct SlotOwnership: Codable, Hashable {
 
     var primaries: [Primary] { others + (own.map { [$0] } ?? []) }
 
-    /// Each line is `id host:port@bus,hostname flags primary ping pong epoch link slots…`. A migrating slot is in brackets.
+    /// Parses `CLUSTER NODES`: `id host:port@bus,hostname flags primary ping pong epoch link slots…`. Brackets mark a migrating slot.
     init?(nodes text: String) {
         let lines = text.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }
         guard lines.allSatisfy({ $0.count >= 8 }), let own = lines.first(where: { $0[2].split(separator: ",").contains("myself") }) else {
@@ -58,7 +58,8 @@ struct SlotOwnership: Codable, Hashable {
 
     static func list(_ primaries: [Primary]) -> String { primaries.map(\.address).sorted().joined(separator: ", ") }
 
-    /// The error for moved slots. A key's old owner deletes it and its new owner creates it, and their imports write this in any order.
+    /// The error for hash slots that moved during an import. The old primary's import deletes a moved key and the new primary's import
+    /// creates it, in any order, so the key may be lost.
     static func slotsMovedFailure(at source: String) -> ExitFailure {
         .configuration(
             "slots of a Redis Cluster have moved to or from \(source), so keys may be missing. "

@@ -6,7 +6,7 @@ import Foundation
 struct SourceDigests {
     struct Digest {
         let checksum: UInt64
-        /// In milliseconds since 1970, or -1.
+        /// The key's expiry time in milliseconds since 1970, or -1 if it has no TTL.
         let expiresAt: Int64
     }
 
@@ -14,7 +14,7 @@ struct SourceDigests {
     var runID: Bytes = []
     /// The ID of the scan's connection, or 0. A server numbers its connections from startup, so a lower ID reveals a restart.
     var clientID: Int64 = 0
-    /// The source of each library, by its name.
+    /// The source code of each function library, by library name.
     var libraries: [Bytes: Bytes] = [:]
     var databases: [UInt64: [Bytes: Digest]] = [:]
 

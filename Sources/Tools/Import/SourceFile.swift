@@ -17,7 +17,7 @@ final class SourceFile: RDBSource {
     private(set) var replicationDatabase: Int64 = 0
     /// Whether this is the last file of an AOF. Only that one may have been truncated by a crash.
     private(set) var isLast: Bool = true
-    /// False if the expiry times have been computed from TTLs.
+    /// Whether the expiry times are exact. False if they were computed from relative TTLs.
     var hasExactTimes: Bool = true
     private let descriptor: Int32
 
@@ -113,7 +113,7 @@ final class SourceFile: RDBSource {
             "\(path) " + (isPacked ? "is compressed: unpack it first" : start.isEmpty ? "is empty" : "is neither an RDB file nor an AOF"))
     }
 
-    /// A line is `file NAME seq NUMBER type KIND`. The base, of kind `b`, comes before the increments, `i`.
+    /// Returns the file names in an AOF manifest. A line is `file NAME seq NUMBER type KIND`. Kind `b` (base) precedes `i` (increment).
     private static func names(inManifest path: String) throws -> [String] {
         let text: String
         do { text = try FileText.read(path) } catch { throw ExitFailure.inputOutput("\(error)") }

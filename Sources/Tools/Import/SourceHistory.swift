@@ -1,12 +1,12 @@
 import DecreeClusterFile
 import DecreeSharding
 
-/// Relates the server on the command line to the servers that its import has followed. They differ after a failover.
+/// Reconciles the server named on the command line with the servers that the import has followed, which differ after a failover.
 struct SourceHistory {
     let named: SourceServer
     let state: ImportState
 
-    /// Returns the state with the named server as the source, if that server has the source's replication history.
+    /// Returns the state with the server on the command line as its source, if that server has the old source's replication history.
     func adopted() throws(ExitFailure) -> ImportState {
         guard !state.hasSource(named.address.description), let id = state.replication?.id else { return state }
         var adopted = state
@@ -24,8 +24,8 @@ struct SourceHistory {
         return promoted
     }
 
-    /// Throws if the running import still follows a former primary that does not know of the failover. That server is quiet, so the import
-    /// would cut over without the later changes.
+    /// Throws if the running import still follows a former primary that does not know of the failover. That server gets no more writes, so
+    /// the import would cut over without the later changes.
     func checkRunningImport() throws(ExitFailure) {
         guard let id = state.replication?.id, named.failoverOffset(of: id) != nil else { return }
         for case let name? in [state.source, state.promotedSource] where (try? named.server(at: name)?.replication().id) == id {

@@ -19,7 +19,7 @@ final class SourceScan {
     /// Limits for one round trip. The source keeps its replies in memory, and may evict keys for them.
     private static let roundKeysMax: Int = 500
     private static let roundBytes: Int = 4 << 20
-    /// The most keys per round trip if `MEMORY USAGE` is unavailable, and sizes can only be guessed from the previous round.
+    /// The most keys per round trip if `MEMORY USAGE` is unavailable. Value sizes can then only be guessed from the previous batch.
     private static let unmeasuredKeysMax: Int = 32
 
     private(set) var digests = SourceDigests()
@@ -31,7 +31,7 @@ final class SourceScan {
     private let previousDigests: SourceDigests?
     /// Writes the RDB data. Nil until a `DUMP` payload has revealed the server's RDB version.
     private var writer: RDBFileWriter?
-    /// False if the server lacks `PEXPIRETIME`, which came with Redis 7.0.
+    /// Whether the server reports absolute expiry times. False if it lacks `PEXPIRETIME`, which came with Redis 7.0.
     private(set) var hasExactTimes: Bool = true
     private var supportsMemoryUsage: Bool = true
     private var progress = ThrottledProgressLine()
@@ -45,7 +45,7 @@ final class SourceScan {
         // Get the connection's ID from `HELLO`, which no ACL rule can forbid.
         let hello = try client.askIfAllowed(["HELLO", "2"])?.items ?? []
         if case .integer(let id)? = hello.drop(while: { $0.text != "id" }).dropFirst().first { digests.clientID = id }
-        // A replica in a Redis Cluster would redirect each read.
+        // Send `READONLY`, since a replica in a Redis Cluster would otherwise redirect each read.
         _ = try client.askIfAllowed(["READONLY"])
         let file = try OutputFile(path, mode: 0o600)
         try readDatabases(into: file)
@@ -122,7 +122,7 @@ final class SourceScan {
         return rounds + [names[start...]]
     }
 
-    /// The selected database's key names, without the duplicates that `SCAN` may return. Sorted, since the cluster writes those faster.
+    /// Returns the selected database's key names, without `SCAN`'s duplicates. They are sorted, which speeds up writing them.
     private func names() throws -> [Bytes] {
         var names: Set<Bytes> = []
         var cursor = Bytes(word: 0)

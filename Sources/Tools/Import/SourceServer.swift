@@ -35,7 +35,7 @@ package struct SourceServer: Sendable {
         self.access = access.at(address.description)
     }
 
-    /// Another node of the source's Redis Cluster. A certificate is more likely to have the node's name than its address.
+    /// Returns the server for another primary of the Redis Cluster. TLS prefers its hostname, which a certificate is more likely to have.
     func server(of primary: SlotOwnership.Primary) throws(ExitFailure) -> SourceServer {
         guard let colon = primary.address.lastIndex(of: ":"), let port = UInt16(primary.address[colon...].dropFirst()), port > 0 else {
             throw .unavailable("\(address) knows no address for a primary of its Redis Cluster: see CLUSTER NODES")
@@ -135,7 +135,7 @@ package struct SourceServer: Sendable {
         }
     }
 
-    /// Returns `INFO replication`. Throws for a replica that has lost its primary, since it is quiet even though clients write.
+    /// Returns `INFO replication`. Throws for a replica that has lost its primary, since it would look idle while clients write.
     @discardableResult func requireLink() throws(QueryError) -> [String: String] {
         let fields = try info("replication")
         guard fields["master_link_status"] != "down" else { throw QueryError("it is a replica that has lost its primary", .answer(nil)) }
@@ -196,7 +196,7 @@ package struct SourceServer: Sendable {
 }
 
 extension QueryError {
-    /// Whether the server disabled the command. Hosted servers do so by an ACL rule, by renaming it, or in a proxy with its own error.
+    /// Whether this error means that the command is disabled. Hosted servers do that by an ACL rule, by renaming it, or in a proxy.
     var isForbidden: Bool {
         (code == .noperm || code == .err) && !["max number of clients", "password"].contains { description.contains($0) }
     }

@@ -5,7 +5,7 @@ import DecreeRESP
 import DecreeRows
 import Foundation
 
-/// The reads that show whether a key of the cluster has a given value.
+/// Builds the read commands that check whether a key in the cluster has a given value.
 struct ValueComparison {
     struct Question {
         let words: [Bytes]
@@ -18,7 +18,7 @@ struct ValueComparison {
     let toleranceMilliseconds: Int64
     private var count: Int = 0
     private var lengthCommand: String?
-    /// The times of the hash fields that expire soon. The cluster may or may not still have these fields.
+    /// The expiry times of the hash fields that expire soon. The cluster may or may not still have these fields.
     private var fieldTimes: [Int64] = []
     private var lastEntry: StreamID?
 
@@ -116,7 +116,7 @@ struct ValueComparison {
         for group in stream.groups {
             let pending: [(id: StreamID, consumer: Bytes)] =
                 group.consumers.flatMap { consumer in consumer.pending.map { ($0.id, consumer.name) } }.sorted { $0.id < $1.id }
-            // The last page is short or empty, which shows that no more follow.
+            // Always end with a short or empty page, which shows that the cluster has no further pending entries.
             for start in stride(from: 0, through: pending.count, by: RDBChunk.countMax) {
                 let page: [[Bytes?]] = pending[start...].prefix(RDBChunk.countMax).map { [$0.id.text, $0.consumer] }
                 let first = start == 0 ? .zero : pending[start - 1].id.next ?? .last
@@ -151,7 +151,7 @@ struct ValueComparison {
         question("PEXPIRETIME") { [self] reply in
             let now = Self.now
             let isMissing = reply == .integer(-2)
-            // A hash goes with its last field. A stream may be empty.
+            // A hash is deleted when its last field expires, so it may be missing. A stream, in contrast, exists even when it is empty.
             if isMissing, !fieldTimes.isEmpty, fieldTimes.count(where: { $0 <= now }) == count { return nil }
             return isMissing ? "is missing" : isSame(expiresAt, reply) ? nil : "has another TTL"
         }

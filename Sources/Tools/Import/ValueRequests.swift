@@ -19,7 +19,7 @@ struct ValueRequests {
                     return try command("SET", [value] + (expiresAt.map { [Bytes(word: "PXAT"), times.word($0)] } ?? []))
                 }
                 if !hasBegun, replaces { try command("DEL", []) }
-                // Only `RESTORE` recreates pending entries exactly, including deleted ones. So the groups come before the entries.
+                // Create a stream's groups before its entries: only `RESTORE` recreates their pending entries exactly, even deleted ones.
                 if !hasBegun, case .entries = chunk {
                     try read { if case .streamEnd(let end) = $0 { try restore(Self.start(of: end)) } }
                 }

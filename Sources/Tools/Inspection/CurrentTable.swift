@@ -8,8 +8,9 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// Provides `decree sql` with a table that has all writes that a replica had applied when this object was created. The table's file and the
-/// ledger's chosen index are both written after the replies. So this waits for the node, or applies the log to a copy.
+/// Provides `decree sql` with an up-to-date table: one with all writes that a replica had applied when this object was created. A node
+/// answers its clients before it writes the table's file and its chosen index. So this class waits for the node, or applies the log to a
+/// copy of the table.
 final class CurrentTable {
     let name: String
     /// The replica that owns the table. Nil for a backup's table.
@@ -21,11 +22,12 @@ final class CurrentTable {
     private var copy: BackupTable?
     /// Why the table could not be copied. Nil unless a copy has failed.
     private var copyFailure: StorageError?
-    /// The last log entry in the table, not counting the entries that `finish` adds.
+    /// The slot of the last log entry applied to the table. The entries that `finish` adds do not count.
     private(set) var loggedUpTo: Slot
-    /// The cross-shard transactions that are committed only in the copy.
+    /// The cross-shard transactions that `finish` committed in the table's copy, and that are still open in the node's own file.
     private(set) var commits: [TransactionID: [PreparedSlot]] = [:]
-    /// The slot at which the table first had all writes and decisions. Long commands up to it must finish, since commits can be long.
+    /// The first slot at which the table had all writes, and no undecided transactions. Multi-step commands that began by then must still
+    /// finish, since a commit can take several steps.
     private var decidedAt: Slot?
     /// The chosen index, according to the node's own files.
     private var chosenUpTo: Slot
@@ -63,12 +65,12 @@ final class CurrentTable {
 
     var path: String { copy?.path ?? originalPath }
 
-    /// The prepared cross-shard transactions that may have been acknowledged before the call.
+    /// The cross-shard transactions that are prepared but undecided here, and may have been acknowledged before this object was created.
     var undecided: [OpenTransaction] {
         mayChange ? storedTable.openTransactions.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : []
     }
 
-    /// Whether a split or a merge has reached another stage in the file since `storedTable` was read.
+    /// Whether a split or a merge has advanced in the table's file since `storedTable` was read.
     var haveKeysMoved: Bool {
         guard copy == nil, let latest = try? StoredTable(path: originalPath) else { return false }
         func stages(_ transfers: KeyTransfers) -> [KeyTransfer.Stage] { transfers.all.filter { !$0.isInitialRange }.map(\.stage) }
@@ -84,7 +86,7 @@ final class CurrentTable {
         return slot <= decidedAt ?? slot || storedTable.hasUnfinishedFlushCommand
     }
 
-    /// Whether some write has been waiting for `catchUpWaitMax` without being known as chosen.
+    /// Whether the log has a write that is older than `catchUpWaitMax`, and is still not known to be chosen.
     private var hasOverdueWrite: Bool {
         guard let write = tail.writes.first(where: { $0.slot > chosenUpTo }) else { return false }
         return Duration.seconds(Date().timeIntervalSince1970) - Duration.milliseconds(write.stamp.rawValue) >= Self.catchUpWaitMax
@@ -97,7 +99,7 @@ final class CurrentTable {
 
     // MARK: Catching up
 
-    /// Catches up with a running node. Only chosen entries count, and the node soon records which those are.
+    /// Brings the table up to date while its node is running. Only chosen entries are used, and the node soon records which are chosen.
     func follow(since start: ContinuousClock.Instant, avoidsCopy: Bool) throws {
         self.avoidsCopy = avoidsCopy
         let firstChosen = chosenUpTo
@@ -140,7 +142,7 @@ final class CurrentTable {
         }
     }
 
-    /// Completes the long commands, applies these commits, and gives the table this release's views.
+    /// Finishes the multi-step commands, commits the transactions in `decided`, and updates the table's SQL views to this release.
     func finish(committing decided: [TransactionID: [PreparedSlot]]) throws {
         guard hasUnfinishedCommand || !decided.isEmpty || !storedTable.hasCurrentSchema else { return }
         try changeCopy { table in
@@ -208,14 +210,14 @@ final class CurrentTable {
         return lines
     }
 
-    /// A warning for each other way in which the table may differ from what the node had applied.
+    /// Returns warnings about the ways, other than missing writes, in which the table may differ from what the node had applied.
     func caveats() throws -> [String] {
         var lines = try unchosenWritesWarning().map { [$0] } ?? []
         if avoidsCopy, copy != nil { lines.append("\(name) is read from a copy, which gets no later writes") }
         return lines
     }
 
-    /// Nil unless the table has writes that this node had only accepted. The cluster may have acknowledged them, or dropped them.
+    /// Returns a warning if the table has writes that are not known to be chosen. The cluster may have acknowledged or dropped them.
     func unchosenWritesWarning() throws -> String? {
         let count = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
         guard count > 0, try replica?.intersectsEveryQuorum(with: []) == false else { return nil }

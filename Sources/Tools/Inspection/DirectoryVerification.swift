@@ -13,7 +13,7 @@ package struct DirectoryVerification {
     private let replicaCount: Int
     private let severities: [VerificationFinding.Severity]
 
-    /// `path` is the directory of a node, or of one replica in it. A stopped node can't start during the check.
+    /// Checks the directory of a node, or of one replica in it. A stopped node can't start during the check.
     package init(of path: String, isReplica: Bool) throws(ExitFailure) {
         let nodeDirectory = isReplica ? DataPath.node(ofReplica: path) : path
         let map =

@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 import DecreeStorage
 
-/// Finds the writes in one shard's chosen entries, except for the commands that its table refused. It applies nothing.
+/// Extracts the writes from one shard's chosen log entries, without applying them. It skips the commands that the shard refused.
 struct LoggedWrites {
     struct Write {
         let origin: CommandOrigin

@@ -8,8 +8,8 @@ struct OutputRelay {
     let input: Int32
     private let output: Int32
 
-    /// Makes a relay, unless the output is a blocking pipe, whose reader reports its own errors, or the shell is interactive, and so needs
-    /// the terminal for line editing.
+    /// Creates a relay if one is needed. A blocking pipe needs none, since its reader reports errors. An interactive shell gets none, since
+    /// it needs the terminal for line editing.
     static func ifNeeded(isInteractive: Bool) throws(ExitFailure) -> OutputRelay? {
         let mayFailUnseen = lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 || fcntl(STDOUT_FILENO, F_GETFL) & O_NONBLOCK != 0
         guard isatty(STDOUT_FILENO) == 1 ? !isInteractive : mayFailUnseen else { return nil }
@@ -20,7 +20,7 @@ struct OutputRelay {
         return OutputRelay(input: ends[1], output: ends[0])
     }
 
-    /// Relays until the shell, which must be running, closes its end. After a failure here, the shell's next write terminates it.
+    /// Copies the running shell's output until the shell closes the pipe. If this throws, the shell's next write terminates the shell.
     func run() throws(ExitFailure) {
         close(input)
         defer { close(output) }

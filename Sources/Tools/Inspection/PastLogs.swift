@@ -7,7 +7,6 @@ import DecreeStorage
 /// The logs of a continuous backup or of a node's directory, each with a table to replay it on. A node's logs count as one generation.
 package struct PastLogs {
     package let generations: [ContinuousBackupLogs.Generation]
-    /// Warnings for the user about logs that end early.
     package let warnings: [String]
     /// Prevents deletion of the generations. The caller must keep the lock alive while it reads the logs.
     package let readLock: GenerationReadLock?

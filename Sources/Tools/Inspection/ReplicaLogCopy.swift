@@ -7,11 +7,11 @@ import DecreeStorage
 struct ReplicaLogCopy {
     private let replica: StoredReplica
     let log: BackupLog
-    /// Nil if the log is empty.
+    /// The timestamp of the log's first entry. Nil if the log is empty.
     let firstStamp: Stamp?
 
-    /// Copies the log up to `end`. A running node keeps compacting it, and if compaction overtakes the copy, the copy starts over from
-    /// there.
+    /// Copies the replica's log up to `end`. If a running node compacts entries before they are copied, the copy starts over at the first
+    /// remaining entry.
     init(of replica: StoredReplica, through end: Slot, at path: String) throws {
         var log = BackupLog(path: path, after: end, environment: ScratchReplay.environment)
         var firstStamp: Stamp?
@@ -31,7 +31,7 @@ struct ReplicaLogCopy {
         self.firstStamp = firstStamp
     }
 
-    /// Copies the oldest table that the log continues, and returns its slot. Nil if the node has none.
+    /// Copies the oldest snapshot on which the log can be replayed, and returns its last applied slot. Nil if the node has none.
     func copyOldestTable(to table: BackupTable, note: (String) -> Void) throws -> Slot? {
         guard log.slotBeforeFirstEntry > .none else {
             try table.makeEmpty(for: replica.owner)
@@ -43,7 +43,7 @@ struct ReplicaLogCopy {
                 try table.verifyIntegrity()
                 return slot
             } catch {
-                // The node may have deleted it just now.
+                // Skip this snapshot, since the node may have just deleted it.
                 note("\(path) is left out: \(error.cause)")
             }
         }

@@ -15,7 +15,7 @@ package struct SQLLookUp {
 
     private static let optionsWithValue: Set<String> = ["separator", "newline", "nullvalue"]
     private static let clauses: [Token] = ["group", "order", "limit"].map(Token.word)
-    /// If one of these appears, an `AND` does not necessarily join two conditions that must both hold.
+    /// The keywords in whose presence an `AND` does not necessarily join two conditions that must both hold.
     private static let ambiguousKeywords: [Token] = ["or", "between", "case"].map(Token.word)
 
     /// `arguments` are those of `sqlite3`.
@@ -23,7 +23,7 @@ package struct SQLLookUp {
         guard let query = Self.onlyQuery(in: arguments), var all = Self.tokens(of: query) else { return nil }
         if all.last == .word(";") { all.removeLast() }
         guard all.first == .word("select"), !all.dropFirst().contains(.word("select")), !all.contains(.word(";")) else { return nil }
-        // `IN name` reads a table without a `SELECT`.
+        // Reject `IN name`, which reads another table without a `SELECT`.
         guard !zip(all, all.dropFirst()).contains(where: { $0 == .word("in") && $1 != .word("(") }) else { return nil }
         let rest = Array(Self.outermost(all).drop { $0 != .word("from") })
         guard rest.count > 3, case .word(let view) = rest[1], rest[2] == .word("where") else { return nil }
@@ -48,7 +48,7 @@ package struct SQLLookUp {
             } else if optionsWithValue.contains(name) {
                 rest = rest.dropFirst()
             } else if name == "cmd" {
-                // Further queries may come from standard input.
+                // With `-cmd`, further queries may come from standard input.
                 return nil
             }
         }

@@ -4,11 +4,11 @@ import DecreeProcesses
 import Foundation
 import Synchronization
 
-/// The `sqlite3` process of `decree sql`. On a signal it must end, since a long query holds up the node, and its table copies must go.
+/// The `sqlite3` process of `decree sql`. A signal must end it, since a long query holds up the node, and temporary copies must be deleted.
 final class SQLProcess: Sendable {
     private let identifier = Mutex<pid_t?>(nil)
 
-    /// Before `sqlite3` starts, a signal deletes `scratch` and ends this process. Afterwards it only ends `sqlite3`.
+    /// Installs the signal handlers. Before `sqlite3` starts, a signal deletes `scratch` and exits. Afterwards it only goes to `sqlite3`.
     func watchSignals(deleting scratch: String) -> WatchedSignals {
         WatchedSignals([SIGINT, SIGTERM, SIGHUP].filter { !Self.isIgnored($0) }) { [self] number in
             identifier.withLock { (running) -> Void in

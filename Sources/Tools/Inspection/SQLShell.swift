@@ -12,7 +12,7 @@ import Foundation
 package struct SQLShell {
     private typealias Part = SQLTables.Part
 
-    /// Up to this size of the logs, `writes` is built without being requested. Reading that much takes about a second.
+    /// The largest total log size for which the view `writes` is built without being requested. Reading that much takes about a second.
     private static let autoWritesViewBytesMax: UInt64 = 32 << 20
 
     private let source: SQLSource
@@ -20,9 +20,9 @@ package struct SQLShell {
     private let allowsPartialAnswer: Bool
     private let since: UInt64
 
-    /// Runs the shell, and returns its exit code. `arguments` are its options and queries. With `selectedShards`, the other shards are omitted. With
-    /// `allowsPartialAnswer`, a node may lack shards, and an answer may lack writes. With `readsLogs`, the view `writes` is built however long that
-    /// takes. That view starts at `since`.
+    /// Runs the `sqlite3` shell with `arguments`, and returns its exit code. A non-empty `selectedShards` omits all other shards.
+    /// `allowsPartialAnswer` tolerates missing shards and writes. `readsLogs` builds the view `writes`, which starts at `since`, however
+    /// long that takes.
     package static func run(
         _ arguments: [String], on path: String, at point: RestorePoint, since: UInt64, selectedShards: [String], allowsPartialAnswer: Bool,
         readsLogs: Bool
@@ -90,8 +90,8 @@ package struct SQLShell {
         return (file, views.statements(for: named) + views.ledgerStatements(for: named) + hint)
     }
 
-    /// The words in the queries, so that only the views that they name are built. Nil for queries from standard input or from a file, which
-    /// may name anything.
+    /// Returns the words in the queries, so that only the views that they name need to be built. Nil if queries come from standard input or
+    /// from a file, and so may name any view.
     private static func names(in arguments: [String]) -> Set<String>? {
         guard arguments.contains(where: { $0.lowercased().contains("select ") }), !arguments.contains(where: { $0.hasPrefix(".") }) else {
             return nil

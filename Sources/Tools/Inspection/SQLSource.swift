@@ -62,7 +62,7 @@ struct SQLSource {
         let manifest = try BackupManifest.read(path)
         manifest.warning.map(printWarning)
         for shard in manifest.shards {
-            // A file that can't be read fails only the queries that need it.
+            // Skip an unreadable file here, so that only the queries that need it fail.
             guard let table = try? StoredTable(path: "\(path)/\(shard.file)"), table.appliedUpTo != Slot(shard.slot) else { continue }
             throw ExitFailure.inputOutput("\(table.path) is not the file that was backed up: take another copy or backup")
         }
@@ -109,13 +109,13 @@ struct SQLSource {
         replica.holdsShardData ? Shard(name: replica.owner.shardName, path: replica.tablePath, replica: replica) : nil
     }
 
-    /// The cluster's shards whose keys these tables do not fully cover. The source of an unfinished split still has the new shard's keys.
-    /// Nil if no map says which shards exist.
+    /// Returns the shards whose keys are not all in these tables. The keys of an unfinished split count as present if the source shard's
+    /// table is here. Nil if no map says which shards exist.
     func missingShards(_ transfers: [String: KeyTransfers]) -> [String]? {
         guard let cluster else { return nil }
         let held: [KeyBounds] = KeyOwnership(transfers).ranges.flatMap { (name, ranges) -> [KeyBounds] in
             guard transfers[name]?.incoming == nil else { return ranges }
-            // A table that does not know its range yet claims all keys.
+            // A table that has not recorded its key range yet claims all keys, so use its initial range from the map instead.
             return cluster.shards.filter { $0.name == name && $0.source == nil }.map { KeyBounds(cluster.history.firstRange(of: $0)) }
         }
         return cluster.owners.filter { shard in

@@ -12,7 +12,7 @@ struct SQLTables {
 
     private let source: SQLSource
     private let scratch: SQLScratch
-    /// Whether the shell may run for a long time. A copy would not show later writes.
+    /// Whether the shell may run for a long time. If so, copying a table is avoided, since a copy would not show later writes.
     private let isLongRunning: Bool
     private let start: ContinuousClock.Instant = .now
 
@@ -22,7 +22,7 @@ struct SQLTables {
         self.isLongRunning = isLongRunning
     }
 
-    /// The one table that has `key`, found without opening the others. Nil if the map and the table leave any doubt.
+    /// Returns the table that owns `key`, without opening the other tables. Nil unless the map and that table agree on the owner.
     func holder(of key: [UInt8]) throws -> [Part]? {
         guard let shard = try source.owner(of: key), let table = try currentTables([shard], key: key).first else { return nil }
         let transfers = table.storedTable.keyTransfers
@@ -58,12 +58,12 @@ struct SQLTables {
         }
     }
 
-    /// Whether keys are moving. Two tables have their rows meanwhile.
+    /// Whether a split or a merge is in progress, so that two tables may have rows for the same keys.
     private static func isMoving(_ transfers: KeyTransfers) -> Bool { transfers.all.contains { !$0.hasArrived && $0.stage != .finished } }
 
     private func currentTables(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
         let tables = try caughtUpTables(shards, key: key)
-        // A participant's vote shows only in a table that has applied its whole log.
+        // To see whether a shard has prepared a transaction, its table must have applied the whole log, not just one key's writes.
         var voters = key == nil ? tables : []
         let others = Set<String>(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
         if !others.isEmpty { voters += try caughtUpTables(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
@@ -81,15 +81,15 @@ struct SQLTables {
         }
         // All logs are read before the first wait, so that the waits overlap.
         let tables = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
-        // Check a running node's tables after the waits. Otherwise the checks would use up the time that the node has to catch up.
+        // Check a running node's tables for damage only after waiting, so that the checks don't use up the node's time to catch up.
         for table in tables where source.isRunning { try table.follow(since: start, avoidsCopy: isLongRunning) }
         for table in tables { try table.checkForDamage() }
         for table in tables where !source.isRunning { try table.recover() }
         return tables
     }
 
-    /// Whether any participant has committed, or all have prepared. The client is answered as soon as all have prepared, before any log has
-    /// the commit.
+    /// Whether a cross-shard transaction counts as committed: any shard has committed it, or all have prepared it. The client is answered
+    /// as soon as all have prepared, before any log has the commit.
     private static func isCommitted(_ transaction: OpenTransaction, _ parts: [String: [OpenTransaction]]) -> Bool {
         let votes = transaction.participants.map { parts[$0.shard]?.first { $0.id == transaction.id } }
         return votes.contains { $0?.state == .committed } || votes.allSatisfy { $0?.isUndecided == true }

@@ -20,7 +20,7 @@ struct SQLViews {
     private static let mainViews: [String] = [
         "keys", "strings", "key_sizes", "hash_fields", "set_members", "zset_members", "list_elements", "stream_fields",
     ]
-    /// These views were released without the column `shard`.
+    /// The views of collection elements. They were released without a `shard` column, and keep that form.
     private static let elementViews: [String] = ["hashes", "sets", "sorted_sets", "lists", "streams"]
     private static let shardViews: [String] = [
         "key_range", "moved_keys", "open_transactions", "locks", "libraries", "open_sessions", "deferred_commands", "state", "migrations",
@@ -54,8 +54,8 @@ struct SQLViews {
         return copyStatements(copied) + omitted + refusals
     }
 
-    /// The statements for the ledgers' views. A ledger's other names would resolve to the first shard alone, so with several shards, the
-    /// ledgers are attached only for a query that names these views.
+    /// Returns the statements that create the views of the ledgers (the replicas' logs). With several shards, the ledgers are attached only
+    /// if a query names these views, since a ledger's other tables would resolve to the first shard alone.
     func ledgerStatements(for named: Set<String>?) -> [String] {
         let replicas = parts.compactMap(\.table.replica)
         guard !replicas.isEmpty, 2 * parts.count <= Self.attachedMax,
@@ -108,7 +108,7 @@ struct SQLViews {
         attach(table.path, hasWAL: table.storedTable.hasWAL, as: schema)
     }
 
-    /// A file without a write-ahead log is not in use, so it is attached as immutable. Opening it normally would leave such a log behind.
+    /// Returns the statement that attaches a file. A file without a WAL is not in use, and is opened as immutable so that it gets no WAL.
     private func attach(_ file: String, hasWAL: Bool, as schema: String) -> String {
         let path = URL(fileURLWithPath: file).path.addingPercentEncoding(withAllowedCharacters: .alphanumerics.union(["/"])) ?? ""
         return "ATTACH 'file:\(path)?\(hasWAL ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
@@ -119,7 +119,7 @@ struct SQLViews {
             return
                 "SELECT 'writes' AS name, 'who wrote each key and when, from the logs' AS shows UNION ALL SELECT * FROM \(Self.quoted(schema)).guide"
         }
-        // `state` and `freshness` already have a `shard` column.
+        // Don't add a `shard` column to `state` and `freshness`, which already have one.
         let shard: String =
             view == "state" || view == "freshness" || Self.elementViews.contains(view) ? "" : ", \(Self.quoted(part.table.name)) AS shard"
         return "SELECT *\(shard) FROM \(Self.quoted(schema)).\(view)" + (Self.keyViews.contains(view) ? Self.filter(part.ranges) : "")

@@ -31,7 +31,7 @@ package final class ScratchReplay {
         try table.rollForward(log, through: end, observer)
     }
 
-    /// Replays the log, and returns the refused commands. The entries of `settling` cancel the writes that are still waiting at `end`.
+    /// Replays the log, and returns the commands that were refused. The entries in `settling` cancel the writes still waiting at `end`.
     func refusals(in log: BackupLog, through end: Slot, settling: [SlottedEntry], of shard: String) throws -> RefusedCommandTable {
         var refusals = RefusedCommandTable()
         var observer = BackupTable.ReplayObserver()

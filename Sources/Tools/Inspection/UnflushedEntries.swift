@@ -5,15 +5,15 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
-/// The log entries that are not yet in a table's file, and may change what a query shows. A replica applies only what is in its log, so
-/// these include all such writes that it has applied.
+/// The log entries that are not yet in a table's file, and may change what a query shows. They include every write that the replica has
+/// applied only in memory, since a replica applies only entries from its log.
 struct UnflushedEntries {
     /// The slot and stamp of each write, in slot order. A shared entry appears once for each of its writes.
     private(set) var writes: [(slot: Slot, stamp: Stamp)] = []
     /// The last slot of the log or of the table, whichever is later.
     private(set) var end: Slot
 
-    /// A backup has no `replica`. With `key`, only the writes of that key count, in any database.
+    /// Reads the entries after `table`. `replica` is nil for a backup. With `key`, keeps only that key's writes, in any database.
     init(of replica: StoredReplica?, after table: StoredTable, key: Key?) throws(StorageError) {
         end = table.appliedUpTo
         let tableMayExpire = table.mayHaveExpiringKeys || !table.openTransactions.isEmpty || table.oldestUnfinishedCommandSlot != nil
@@ -42,11 +42,11 @@ struct UnflushedEntries {
         case .shared(let shared): return shared.writes.contains { $0.operation.mayChange(key) }
         case .transaction(let transaction): return transaction.writes.contains { $0.mayChange(key) }
         case .twoPhase(.prepare(let prepare)): return key == nil || prepare.transaction.writes.contains { $0.mayChange(key) }
-        // Without keys, the entry only logs the time. A new leader does that before it knows whether any key has a TTL.
+        // An entry without keys only advances the time, which matters only if some key has a TTL. A new leader writes one in any case.
         case .removeExpired(let keys, _) where keys.isEmpty: return mayExpire
         case .removeExpired(let keys, _): return key == nil || keys.contains { Database.name(of: $0) == key }
         case .transfer, .resetClock: return true
-        // The table itself records whether a key is waiting for a step or a decision.
+        // For a single key these entries can be ignored: the table records whether the key is waiting for a step or a commit.
         case .twoPhase, .step, .cancel, .changeLibraries: return key == nil
         case .procedure, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: return false
         }
@@ -54,6 +54,6 @@ struct UnflushedEntries {
 }
 
 extension WriteOperation {
-    /// Whether this may change the key `name` in any database. Nil stands for all keys.
+    /// Whether this operation may change the key `name` in any database. A nil `name` stands for any key.
     func mayChange(_ name: Key?) -> Bool { name == nil || isFlush || keyUses.contains { Database.name(of: $0.key) == name } }
 }

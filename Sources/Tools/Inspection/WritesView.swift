@@ -8,7 +8,7 @@ import DecreeShardState
 package import DecreeSharding
 import DecreeStorage
 
-/// Fills the view `writes` of `decree sql`, and reports on standard error what it lacks.
+/// Fills the SQL view `writes` for `decree sql`, and warns on standard error of any writes that are missing from it.
 final class WritesView {
     private static let wordBytesMax = 1_000
     private static let wordsMax = 200
@@ -55,8 +55,8 @@ final class WritesView {
         warnOfFlushes()
     }
 
-    /// Adds the writes of a continuous backup, up to the instant that `rewind` reached. It replays the logs, since only that shows which
-    /// writes were refused.
+    /// Adds the writes in a continuous backup's logs, up to the time that `rewind` reached. It replays the logs, since only a replay shows
+    /// which writes were refused.
     func add(_ logs: ContinuousBackupLogs, upTo rewind: Rewind, selectedShards: [String]) throws {
         defer { withExtendedLifetime(logs.readLock) {} }
         (logs.warnings + [logs.coverageMessage]).forEach(printWarning)
@@ -69,7 +69,7 @@ final class WritesView {
             let own = logs.generations.flatMap { all in
                 all.stretches.filter { $0.shard == shard }.map { ($0, all.cluster?.nodeNames ?? [:]) }
             }
-            // Slots from before a gap may belong to another cluster.
+            // Apply the cut only to the logs after the last gap. Earlier logs may come from another cluster, with unrelated slots.
             let firstToCut = own.lastIndex { $0.0.overlapEndSlot == nil } ?? 0
             for (index, (stretch, names)) in own.enumerated() {
                 let end = min(stretch.log.lastSlot, Slot(index < firstToCut ? .max : rewind.cut[shard] ?? .max))

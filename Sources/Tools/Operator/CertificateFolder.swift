@@ -9,7 +9,6 @@ package struct CertificateFolder {
     private let path: String
     private let days: Int
 
-    /// `days` is how long the nodes' certificates are valid.
     package init(_ path: String, days: Int) {
         self.path = path
         self.days = days
@@ -76,11 +75,11 @@ package struct CertificateFolder {
 
     /// Writes a key, readable only by its owner, and then its certificate. An authority counts as created once its certificate exists.
     private func write(_ pair: CertificateMaker.Pair, _ name: String) throws(ExitFailure) {
-        // A leftover file would keep its mode.
+        // Delete any leftover file first, since overwriting it would keep its old permissions.
         unlink("\(path)/\(name).key.part")
         let key = try OutputFile("\(path)/\(name).key", mode: 0o600)
         let certificate = try OutputFile("\(path)/\(name).pem")
-        // A node may run as another user, whatever this one's umask is.
+        // Make the certificate world-readable whatever the umask is, since a node may run as another user.
         chmod("\(path)/\(name).pem.part", 0o644)
         try key.write(Array(pair.key.utf8))
         try certificate.write(Array(pair.certificate.utf8))

@@ -8,7 +8,7 @@ import DecreeShardState
 import DecreeSharding
 import DecreeStorage
 
-/// Finds the commands that the user chose to undo in the logs, without a replay. Some may have been refused, or have changed nothing.
+/// Searches the logs, without replaying them, for the commands that the user chose to undo. Some of these may have had no effect.
 struct ChosenCommands {
     /// Identifies a command. All parts of a cross-shard transaction have the same ID.
     struct ID: Hashable {
@@ -42,25 +42,25 @@ struct ChosenCommands {
     private let keysMistakenForPatterns: KeyFilter?
     private let shardNumbers: [String: Int32]
     private var ids: Set<ID> = []
-    /// The chosen commands for which the log has only the resulting writes.
+    /// The commands to undo for which the log has only the resulting writes, and not the client's request.
     private var effectsOnlyIDs: Set<ID> = []
-    /// For each arrival in the logs, whether the replay starts before it.
+    /// For each arrival of moved keys in the logs, whether the receiving shard's replay starts before that arrival.
     private var arrivals: [Arrival: Bool] = [:]
     private var missingNames: Set<CommandName>
     private var hasTransactionAcrossShards = false
     private var hasPartOfBatchAcrossShards = false
-    /// The shards with a chosen command, and those to which keys move.
+    /// The shards that have a command to undo, and the shards that receive keys in a split or a merge.
     private(set) var shardsToReplay: Set<String> = []
-    /// The keys of the chosen commands that precede the oldest table, so that their former values are unknown.
+    /// The keys whose former values are unknown, because the command to undo is older than the oldest snapshot.
     private(set) var keysWithUnknownFormerValue: Set<Key> = []
     /// Why some chosen commands can't be undone completely.
     private(set) var incompleteReasons: [String] = []
-    /// The range of the chosen commands' stamps.
+    /// The range from the earliest to the latest timestamp of the commands to undo.
     private(set) var times: ClosedRange<UInt64>?
-    /// How often each command occurs in the time span, regardless of the other conditions.
+    /// The number of commands in the time span, by command name. The other filters are not applied.
     private(set) var commandCountsInSpan: [String: Int] = [:]
 
-    /// `now` is the cluster's time, taken after all entries of the logs were written.
+    /// Searches `logs` for the commands in `choice`. `now` is the cluster's time, read after the last entry of `logs` was written.
     init(_ choice: CommandChoice, in logs: [ShardLog], now: UInt64, meanwhile: (ShardLog, Slot) throws -> Void) throws {
         self.choice = choice
         keysMistakenForPatterns = choice.span?.keys.keysMistakenForPatterns
@@ -85,18 +85,20 @@ struct ChosenCommands {
 
     func id(of origin: CommandOrigin, in shard: String) -> ID { ID(origin, inShard: shardNumbers[shard] ?? 0) }
 
-    /// Whether the command is chosen. A batch that was applied as a unit, or whose shard has no positions, is chosen if any part of it is.
+    /// Whether the user chose to undo this command. Choosing one command of a batch chooses the whole batch if the batch was applied as a
+    /// unit, or if the shard does not record positions within an entry.
     func contains(_ origin: CommandOrigin, in shard: String) -> Bool {
         let id = id(of: origin, in: shard)
         return ids.contains(id) || ids.contains(id.with(position: origin.position == nil ? -2 : -1))
     }
 
-    /// The keys for which a chosen flush is undone. No log says which keys it deleted, so a span selects it whatever its key filter is.
+    /// The keys to restore when a flush is undone. The log does not list a flush's keys, so a time span selects every flush in it, and the
+    /// key filter applies only here.
     var flushedKeys: KeyFilter { choice.span?.keys ?? .all }
 
     func hasOnlyEffects(_ id: ID) -> Bool { effectsOnlyIDs.contains(id) }
 
-    /// Whether the receiving shard's replay starts before these keys arrive. Otherwise some of their writes are missed.
+    /// Whether the receiving shard's replay starts before the keys of `departure` arrive. If not, the replay misses some of their writes.
     func isArrivalReplayed(_ departure: KeyTransfer, from shard: String) -> Bool {
         let link: KeyTransfer.Link = if case .mergeInto = departure.link { .mergeFrom(ShardID(name: shard).rawValue) } else { .first }
         return departure.receiver.flatMap { arrivals[Arrival(shard: $0, link: link, attempt: departure.attempt)] } == true
@@ -105,7 +107,7 @@ struct ChosenCommands {
     private mutating func recordArrival(_ command: TransferCommand, in row: SlottedEntry, of log: ShardLog) {
         guard case .open(let attempt, _, _, _) = command.step else { return }
         shardsToReplay.insert(log.shard)
-        // If an `open` was retried, its first entry counts.
+        // If an `open` step was retried, only its first log entry counts.
         let arrival = Arrival(shard: ShardID(name: log.shard).rawValue, link: command.link, attempt: attempt)
         guard arrivals[arrival] == nil else { return }
         arrivals[arrival] = row.slot > log.first.snapshotSlot ?? Slot(.max)
@@ -140,7 +142,7 @@ struct ChosenCommands {
                     "a clock was ahead, so no log has the time of \(CommandName(shard: log.shard, row.slot, position: command.position)): choose the commands by their names in decree history"
                 )
             }
-            // Naming a whole entry also chooses its commands that have parts only in other shards.
+            // If the user named a whole entry, also choose those commands of the batch that write only to other shards.
             origin.position = own.contains { $0.position == nil } ? nil : command.position
             let id = id(of: origin, in: log.shard)
             ids.insert(id)
@@ -165,8 +167,8 @@ struct ChosenCommands {
             && span.matchesKeys(of: command)
     }
 
-    /// Chooses a batch in all its shards if one shard must undo its part whole, as a shard below feature level 7 must, since it records no
-    /// positions.
+    /// Chooses a whole cross-shard batch if one of its shards can only undo its share as a unit. That applies to shards below feature level
+    /// 7, which do not record the commands' positions.
     private mutating func widenToWholeBatches(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
         for log in logs {
             try log.forEachEntry(meanwhile: meanwhile) { row in
@@ -179,8 +181,8 @@ struct ChosenCommands {
         }
     }
 
-    /// Finds the chosen commands that can't be replayed. This takes a second pass, since a transaction may have been chosen for its part in
-    /// a later log.
+    /// Finds the commands to undo that can't be replayed. This needs a second pass, since a cross-shard transaction may have been chosen
+    /// only when another shard's log was read.
     private mutating func findUnreplayableParts(in logs: [ShardLog], meanwhile: (ShardLog, Slot) throws -> Void) throws {
         var lackingShards: [TransactionID: Set<String>] = [:]
         for log in logs {

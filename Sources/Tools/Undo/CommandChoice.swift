@@ -11,9 +11,9 @@ package enum CommandChoice {
 
     /// The commands in a time range that meet all conditions. An empty list matches everything.
     package struct Span {
-        /// The name in `commandNames` for an undo's own transactions.
+        /// The pseudo command name that selects the transactions of an earlier `decree undo`.
         static let undoName = "UNDO"
-        /// The name for commands of which the log has only the results. Their `DEL` and `SET` are not what a client sent.
+        /// The pseudo command name for requests that the log records only by their effects, as `DEL`s and `SET`s that no client sent.
         static let effectsOnlyName = "EVAL"
 
         /// The range that a command's stamp must lie in, in milliseconds since 1970.

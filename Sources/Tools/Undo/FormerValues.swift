@@ -29,7 +29,7 @@ final class FormerValues {
         try values[key]?.offset.flatMap { try spool.value(of: key, at: $0, now: now) }
     }
 
-    /// Writes the key's current value to the spool. It is recorded as the former value only once it is passed to `add`.
+    /// Writes the key's current value to the spool, and returns a reference to it. Pass that to `add` to record it as the former value.
     func save(_ key: Key, in rows: any ReadableRows) throws -> Value {
         let saved = try spool.add(key, in: rows)
         return Value(offset: saved?.offset, hasTTL: saved?.hasTTL ?? false)

@@ -14,7 +14,7 @@ final class LaterWrites {
         /// The shard's key transfers as of the end of the replay.
         let transfers: KeyTransfers
         var readUpTo: Slot
-        /// The databases flushed since. A nil element stands for all databases.
+        /// The databases that were flushed after the replay ended. A nil element stands for all databases.
         var flushed: Set<Database?> = []
         var hasHandedKeysOver = false
     }
@@ -24,7 +24,7 @@ final class LaterWrites {
     private let temporaryKeys: TemporaryKeyNames
     private var shards: [String: Shard] = [:]
     private var writtenKeys: Set<Key> = []
-    /// The range of the stamps of this undo's own entries that were read so far.
+    /// The range of the timestamps of the log entries read so far that this undo itself wrote.
     private(set) var ownStampRange: ClosedRange<UInt64>?
 
     init(_ tails: LogTails, _ formerValues: FormerValues, _ temporaryKeys: TemporaryKeyNames) {

@@ -1,8 +1,8 @@
 import DecreePaxos
 import DecreeStorage
 
-/// Computes when the entries of one log may have been written, in milliseconds since 1970. That is an entry's stamp, unless a leader's
-/// clock was ahead: stamps never decrease, so they then stand still until the other clocks catch up.
+/// Computes when each entry of a log may have been written, in milliseconds since 1970. Normally that is the entry's timestamp. But
+/// timestamps never decrease, so after a leader with a fast clock, they stand still until the real time catches up.
 struct PossibleWriteTimes {
     private let writeTimes: [EntryWriteTimes]
     private let now: UInt64
@@ -13,7 +13,7 @@ struct PossibleWriteTimes {
         self.now = now
     }
 
-    /// The possible times of `row`. Pass the entries in slot order.
+    /// Returns the range of times in which `row` may have been written. Pass the entries in slot order.
     mutating func next(_ row: SlottedEntry) -> ClosedRange<UInt64> {
         let stamp = row.entry.stamp.rawValue
         if let correction = writeTimes.lazy.compactMap({ $0.stampCorrection(of: row.slot) }).first {

@@ -6,7 +6,7 @@ import DecreeStorage
 
 /// One shard's log without a gap: the generations of a backup, followed by the entries that only the cluster has.
 struct ShardLog {
-    /// The entries after `start`, up to `end`. The log of a running cluster grows beyond that.
+    /// The entries of `log` after `start`, up to `end`. If `log` is fetched from a running cluster, it may grow beyond `end`.
     typealias Part = (log: BackupLog, start: Slot, end: Slot)
 
     /// The oldest part of the log, whose snapshot the replay starts from.
@@ -17,7 +17,7 @@ struct ShardLog {
     var shard: String { first.shard }
     var end: Slot { parts[parts.count - 1].end }
 
-    /// Returns the shards' logs for each period between gaps, oldest first. Within a period, keys move only to shards later in the list.
+    /// Splits the logs into gapless periods, oldest first. Within a period, keys move only from earlier shards in the list to later ones.
     static func periods(in past: PastLogs, _ tails: LogTails) -> [[ShardLog]] {
         var periods: [[ContinuousBackupLogs.Generation]] = []
         for generation in past.generations { periods.append(((generation.isContinuation ? periods.popLast() : nil) ?? []) + [generation]) }

@@ -11,18 +11,18 @@ import DecreeStorage
 
 /// Replays one shard's log, and records the effects of its writes in `FormerValues`.
 final class ShardReplay: WriteObserver {
-    /// What is known of a write before it has changed anything. It may still be refused.
+    /// The state of a write that has begun, but has not changed anything yet. The write may still be refused.
     private struct BegunWrite {
         let isChosen: Bool
-        /// For a chosen write, the previous values of the keys that it may be the first to change.
+        /// If the write is to be undone: the previous values of its keys, except those that an earlier such write has changed.
         var values: [Key: FormerValues.Value] = [:]
-        /// For a chosen flush, the keys that it is about to delete.
+        /// If the write is a flush that is to be undone: the keys that it is about to delete.
         var flushedKeys: [Key] = []
-        /// Whether one of the write's steps already had an effect, or could have had one.
+        /// Whether the write has been reported, because one of its steps had an effect or could have had one.
         var isReported = false
     }
 
-    /// Commands whose reply tells the client that they found nothing to do, so they count as writes only if they change a key. Workers send
+    /// The commands that count as writes only if they change a key, since their reply tells the client when they did nothing. Workers send
     /// them to empty queues all the time.
     private static let consumingCommands: Set<String> = [
         "LPOP", "RPOP", "LMPOP", "LMOVE", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "SPOP", "SMOVE", "XREADGROUP", "XCLAIM", "XAUTOCLAIM",
@@ -50,7 +50,7 @@ final class ShardReplay: WriteObserver {
         self.onChosenChange = onChosenChange
     }
 
-    /// Whether a chosen command is still unfinished at the end of the log. Set by `run`.
+    /// Whether a command to undo is still unfinished at the end of the log. Set by `run`.
     private(set) var hasUnfinishedChosenCommand = false
 
     /// Replays the log, and returns the shard's final key transfers. Every few megabytes, `meanwhile` gets the last slot applied.
@@ -110,12 +110,12 @@ final class ShardReplay: WriteObserver {
     func didWrite(_ write: TracedWrite, _ changes: TracedChanges, isLast: Bool, in transfers: KeyTransfers, rows: () -> any ReadableRows)
         throws
     {
-        // A clock reset shifts all expiry times, but not the saved ones.
+        // A clock reset shifts the table's expiry times, but not those of the saved former values. So treat their keys as overwritten.
         if case .resetClock = write.mutation {
             if isLast { formerValues.markAsWritten(onlyWithTTL: true, where: transfers.serves) }
             return
         }
-        // A command that started before the log begins is never chosen.
+        // A multi-step command that started before the first entry of the log is never undone.
         var begun = begunWrites.removeValue(forKey: write.executionSlot) ?? BegunWrite(isChosen: false)
         defer { if !isLast { begunWrites[write.executionSlot] = begun } }
         guard begun.isChosen else {
@@ -123,7 +123,7 @@ final class ShardReplay: WriteObserver {
             if !formerValues.isEmpty, !write.isRefused, !exchange(&begun.isReported, with: true) { markKeys(of: write, transfers) }
             return
         }
-        // A multi-step flush hides its keys immediately, so they may be written again before it reaches them.
+        // A multi-step flush counts from its first step. It hides all keys at once, so a client may recreate one before the last step.
         let hasFlushed = changes.removesAllKeys || !isLast && write.mutation.transaction == nil
         let keys = changes.keys + (hasFlushed ? exchange(&begun.flushedKeys, with: []) : [])
         var hasChanged = false

@@ -139,8 +139,8 @@ package struct Undo {
         )
     }
 
-    /// The options that select exactly the same commands again. A span that is relative, or has no end, would select others in the next
-    /// run.
+    /// The `--since` and `--until` options that select exactly the same commands again. A relative or open-ended time span would select
+    /// different commands in the next run.
     private var exactSpanOptions: String {
         guard let span = choice.span, let times = replay.chosenTimes else { return "" }
         let exact = times.clamped(to: span.times)

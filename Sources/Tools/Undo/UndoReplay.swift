@@ -15,7 +15,7 @@ struct UndoReplay {
     let keysWithUnknownFormerValue: Set<Key>
     let commandCountsInSpan: [String: Int]
     let chosenTimes: ClosedRange<UInt64>?
-    /// Why the source may lack chosen commands, or parts of them.
+    /// The reasons why the logs may lack some of the commands to undo, in whole or in part.
     private(set) var incompleteReasons: [String]
     /// Whether some keys count as written only because the logs lack a part of their history.
     private(set) var hasLogGap = false
@@ -46,7 +46,7 @@ struct UndoReplay {
             try past.warnings + chosen.incompleteReasons + (choice.span.map { try Self.gaps(in: $0.times, past, tails) } ?? [])
         let table = BackupTable(path: "\(directory)/table.sqlite", environment: ScratchReplay.environment)
         for (index, logs) in periods.enumerated() {
-            // During a gap in the logs, any key may have been written.
+            // Treat all keys as overwritten, since any of them may have been written during a gap in the logs.
             if formerValues.markAsWritten(where: { _ in true }) { hasLogGap = true }
             for log in logs where chosen.shardsToReplay.contains(log.shard) && log.first.snapshotSlot != nil {
                 try tails.fetchNewEntries(during: { [copy = log.first.copySnapshot] in try copy(table) })

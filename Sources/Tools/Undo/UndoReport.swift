@@ -10,14 +10,13 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// What an undo does with one key.
 enum UndoAction: String, CaseIterable {
     case create, overwrite, delete
     /// The key already has its former value.
     case keep
-    /// The key was written since, or may have been, and is left alone.
+    /// The key was, or may have been, written again after the command to undo, so it is left unchanged.
     case conflict
-    /// The source does not have the key's former value.
+    /// The key is left unchanged, since the backup or node does not have its former value.
     case unknown
 
     init(_ action: KeyPlan.Action) { self = UndoAction(rawValue: action.rawValue) ?? .keep }
@@ -53,7 +52,7 @@ final class UndoReport {
     private var countsByName: [String: Int] = [:]
     private var transactionCount = 0
     private var notes: [String] = []
-    /// The range of the commands' stamps, in milliseconds since 1970. Nil if there are no commands.
+    /// The range of the reported commands' timestamps, in milliseconds since 1970. Nil if there are no commands.
     private var times: ClosedRange<UInt64>?
 
     init(isJSON: Bool) {
@@ -116,7 +115,7 @@ final class UndoReport {
         printNow(line)
     }
 
-    /// Ends the JSON document. With `isDone`, the actions have been carried out.
+    /// Writes the rest of the JSON document. `isDone` says whether the actions were carried out, or only planned.
     func finish(_ keys: [Key], _ actions: [UndoAction], isDone: Bool) throws {
         guard isJSON else { return }
         buffer += "\n],\"keys\":[".utf8

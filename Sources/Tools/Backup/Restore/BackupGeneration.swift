@@ -18,10 +18,10 @@ package struct BackupGeneration: Sendable {
         self.directory = directory
     }
 
-    /// Finds the newest generation in the follower's directory that reaches the point. Nil if `path` is not such a directory. With
-    /// `salvages`, a damaged log or a truncated snapshot is tolerated.
+    /// Returns the newest generation in `path` that covers the restore point. Nil if `path` is not a continuous backup. With `salvages`, a
+    /// damaged log or a truncated snapshot is tolerated.
     static func find(_ point: RestorePoint, in path: String, salvages: Bool = false) throws -> BackupGeneration? {
-        // Prefer an intact generation to salvaging: a copy of a running follower's directory often has a truncated newest snapshot.
+        // Look for an intact generation before salvaging, since a copy of a running backup often has only its newest snapshot truncated.
         if salvages, let whole = try? find(point, in: path) { return whole }
         let listed = try GenerationManifest.all(inCopy: path)
         let unlisted = GenerationManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
@@ -33,7 +33,7 @@ package struct BackupGeneration: Sendable {
         var notes: [String] = []
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
-            // Skip the logs of other generations: reading them takes time, and the follower may delete them meanwhile.
+            // Don't read a generation that can't contain the point. That takes time, and the running backup may delete it meanwhile.
             guard manifest.mayReach(point) else {
                 all.insert(BackupGeneration(manifest, in: directory), at: 0)
                 continue
@@ -113,7 +113,7 @@ package struct BackupGeneration: Sendable {
         }
     }
 
-    /// The entry that the point names, with its log. Nil if it is not in this generation.
+    /// Returns the entry that `--before` names, and the log that has it. Nil if it is not in this generation.
     private func entry(at point: RestorePoint) throws(StorageError) -> (row: SlottedEntry, log: BackupLog)? {
         guard case .before(let name) = point, let shard = manifest.shard(with: name) else { return nil }
         let log = manifest.log(of: shard, in: directory, .onRealFileSystem())

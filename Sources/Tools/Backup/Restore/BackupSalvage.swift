@@ -14,7 +14,7 @@ struct BackupSalvage {
     private(set) var salvageReport = SalvageReport()
     /// The shards that may already have been incomplete in the backup.
     private(set) var incompleteShards: [String] = []
-    /// Nil if the users can't be recovered from the backup.
+    /// The backup's ACL users. Nil if they can't be recovered.
     private(set) var users: SavedUsers?
 
     init(_ path: String, for cluster: ClusterDescription, report: (String) -> Void, target: (_ shard: String) -> String) throws {

@@ -14,23 +14,23 @@ package struct BoundaryDoubt {
     package let text: String
 }
 
-/// Where each log ends for a restore `--before` a command (docs/internals/backups.md, "Before a command"). The shards that have a part of
-/// the command end just before that part. The others end by the command's time.
+/// Where each shard's log ends for a restore `--before` a command (docs/internals/backups.md, "Before a command"). A shard that the command
+/// involves ends just before the command's entry. Any other shard ends at the command's timestamp.
 struct CommandBoundary {
-    /// The parts of a non-transactional flush reach all shards within this time.
+    /// The longest time between the entries that one non-transactional flush makes in different shards.
     private static let flushSpreadMilliseconds: UInt64 = 10_000
-    /// A single node stamps adjacent commands of a pipeline within this time of each other.
+    /// The largest difference between the timestamps that one node gives to adjacent commands of a pipeline.
     private static let pipelineSpreadMilliseconds: UInt64 = 100
 
     private let name: CommandName
-    /// Whether all stamps come from one clock. Logs don't record which node stamped an entry, so this is true only for a single node.
+    /// Whether one clock made all timestamps. Logs don't record whose clock was used, so this is true only in a single-node cluster.
     private let hasOneClock: Bool
     private let namedShard: TableWithLog
     private let entry: Entry
     private let time: UInt64
-    /// The named entry's command, if it has one.
+    /// The command in the entry that `--before` names. Nil if that entry is not a command.
     private let command: SessionCommand?
-    /// For each shard that has a part of the command, the slot before that part.
+    /// For each shard that the command involves, the slot before the command's entry.
     private(set) var slotsBeforeCommand: [String: Slot] = [:]
     private(set) var ends: [Slot] = []
     private var doubts: [BoundaryDoubt] = []
@@ -38,8 +38,8 @@ struct CommandBoundary {
     /// The command's ID, if it is a cross-shard transaction.
     var transaction: TransactionID? { command?.mutation.prepareRequest?.id }
 
-    /// Whether the shard's end must not move later, because that would restore the command. Other shards may pass their part of a
-    /// transaction: without its part in the named shard, it still can't commit.
+    /// Whether the shard's log must end where it does, because a later end would restore the command. For a transaction, only the named
+    /// shard is fixed: without the prepare in that shard, the transaction can't commit.
     func hasFixedEnd(in shard: String) -> Bool { shard == namedShard.name || isFlush && slotsBeforeCommand[shard] != nil }
 
     /// The entry's commands, up to and including the named one.
@@ -85,8 +85,8 @@ struct CommandBoundary {
         return part.previous
     }
 
-    /// The slot of the shard's part of the command. For a non-transactional flush, that is the flush nearest in time. If the part was
-    /// retried, its first entry counts.
+    /// Returns the slot of the command's entry in this shard, or of its first entry if it was retried. For a flush outside a transaction,
+    /// that is the flush nearest in time.
     private func part(in shard: TableWithLog) throws(StorageError) -> Slot? {
         let own = shard.name == namedShard.name ? name.slot : nil
         guard let command, isFlush || own == nil && command.mutation.prepareRequest?.participants.contains(shard.name) == true else {
@@ -108,8 +108,8 @@ struct CommandBoundary {
         return found.first { $0.id == id }?.slot
     }
 
-    /// Finds the end of a shard that has no part of the command by comparing stamps, since no log orders commands across shards. Records a
-    /// doubt where stamps are unreliable: if they come from two clocks, or the commands may belong to one pipeline.
+    /// Returns the last slot to restore in a shard that the command does not involve. No log orders commands across shards, so this
+    /// compares timestamps. It records a doubt if they come from two clocks, or if the commands may belong to one pipeline.
     private mutating func endByTimestamp(of shard: TableWithLog) throws -> Slot {
         var end = try shard.end(at: time)
         guard !isFlush, let kind = (name.position == nil ? commands.first : commands.last)?.commandNames.first else {
@@ -119,7 +119,7 @@ struct CommandBoundary {
             for row in entries {
                 let otherTime = shard.times.estimatedUnixMilliseconds(of: row)
                 let distance = max(otherTime, time) - min(otherTime, time)
-                // Skip a transaction that has a part in the named shard, whose log already orders it.
+                // Skip a transaction that also involves the named shard, since that shard's log already gives the order.
                 guard distance <= EntryWriteTimes.clockSkewMillisecondsMax, let other = row.entry.command,
                     other.mutation.prepareRequest?.participants.contains(namedShard.name) != true
                 else { continue }
@@ -128,7 +128,8 @@ struct CommandBoundary {
                     guard hasOneClock else { return true }
                     guard $0.commandNames.first == kind else { return distance <= Self.pipelineSpreadMilliseconds }
                     if otherTime == time { end = min(end, row.slot.previous) }
-                    // If an entry's first command is named, later commands of its kind count as part of the mistake, and are left out.
+                    // If the user named an entry's first command, later commands with the same name count as the same mistake. They are
+                    // left out, and raise no doubt.
                     return (name.position ?? 0 > 0 || otherTime < time) && (isInPipeline || distance <= Self.pipelineSpreadMilliseconds)
                 }
                 guard let first = doubtful.first else { continue }
@@ -142,7 +143,7 @@ struct CommandBoundary {
         return end
     }
 
-    /// The commands that precede the named one in its entry, repackaged as an entry of their own.
+    /// The commands that precede the named command in its log entry, combined into a new entry. Nil if there are none.
     var earlierCommands: (shard: TableWithLog, command: SessionCommand, stamp: Stamp)? {
         guard let command, let position = name.position, commands.count > 1 else { return nil }
         let mutation: Mutation
@@ -160,8 +161,8 @@ struct CommandBoundary {
         return (namedShard, shorter, entry.stamp)
     }
 
-    /// Returns all doubts. Call this while the tables are at the cut, before their unfinished writes are settled. `isLeftOut` says whether
-    /// the restore aborts a transaction that had committed.
+    /// Returns the reasons why the restore may be inexact. Call this while the tables are at the cut, before their unfinished writes are
+    /// settled. `isLeftOut` says whether the restore aborts a transaction that had committed.
     func doubts(at cut: BackupCut, of shards: [TableWithLog], isLeftOut: (TransactionID) throws -> Bool) throws -> [BoundaryDoubt] {
         var result = self
         // A flush raises no doubt: it conflicts with every command in flight, but none of those had been answered when the flush arrived.
@@ -176,7 +177,7 @@ struct CommandBoundary {
             }
             let deferred = try shard.table.deferredCommands()
             let holders = deferred.parts.all.map(\.open).filter { $0.locks.overlaps(used) }.map(\.id)
-            // The commands that wait for the named transaction's own locks come after it.
+            // Commands that wait for the named transaction's own locks ran after it, so they raise no doubt.
             let waits =
                 try !holders.contains { $0 == transaction }
                 && (deferred.hasWaitingCommand(ahead: part, using: used) || holders.contains(where: isLeftOut))

@@ -9,15 +9,15 @@ package import DecreeStorage
 /// One shard's log, in one generation or in a node's directory.
 package struct LogStretch {
     package let shard: String
-    /// The genesis of its group, if known.
+    /// The ID that distinguishes the shard's group from a restored or recreated one. Nil if it is unknown.
     package let genesis: String?
     package let log: BackupLog
-    /// The last slot that the previous generation also has. Nil if there is no previous generation, or a gap lies between them.
+    /// The last slot that the previous generation's log also has. Nil if there is no previous generation, or a gap lies between them.
     package let overlapEndSlot: Slot?
     /// The last applied slot of the table that `copySnapshot` writes. Nil if there is no table to replay the log on.
     package let snapshotSlot: Slot?
     package let copySnapshot: @Sendable (BackupTable) throws -> Void
-    /// An upper bound on the stamps of the entries before the log.
+    /// Returns an upper bound on the timestamps of the entries that precede this log.
     package let stampBeforeLog: () throws -> Stamp
 
     package init(
@@ -53,19 +53,18 @@ package struct ContinuousBackupLogs {
         }
     }
 
-    /// The parts of a transaction usually reach their shards within this time.
+    /// The usual upper bound on the time between one cross-shard transaction's entries in different shards.
     private static let partsSpreadMilliseconds: UInt64 = 10_000
 
-    /// Oldest first.
+    /// The generations, oldest first.
     package private(set) var generations: [Generation] = []
-    /// Warnings for the user about files that end early.
     package private(set) var warnings: [String] = []
     /// Prevents deletion of the generations. The caller must keep the lock alive while it reads the logs.
     package let readLock: GenerationReadLock?
     /// The start time of the oldest generation, if that one was skipped.
     private let oldestSkippedStartTime: UInt64?
 
-    /// Skips the generations that end before `time`, and those after the directory `last`.
+    /// Opens the generations in `path`, except those that end before `time`, and those after the generation in the directory `last`.
     package init(in path: String, since time: UInt64 = 0, through last: String? = nil) throws {
         var all = try GenerationManifest.all(inCopy: path)
         if let index = all.firstIndex(where: { $0.directory == last }) { all.removeLast(all.count - index - 1) }
@@ -85,8 +84,8 @@ package struct ContinuousBackupLogs {
         throw ExitFailure.configuration("\(path) has no complete restore point: wait for the follower, or copy its directory again")
     }
 
-    /// Returns a time from which to read the logs so that they include the command, and its parts in other shards. Nil if no generation has
-    /// that slot.
+    /// Returns a time from which to read the logs so that they include the command's entries in all shards. Nil if no generation has the
+    /// command's slot.
     package static func time(before name: CommandName, in path: String) throws -> UInt64? {
         let found: [(directory: String, entry: Entry, since: UInt64)] = try GenerationManifest.all(inCopy: path).compactMap {
             directory, manifest in

@@ -2,8 +2,8 @@ import DecreePaxos
 import DecreeSQLite
 package import DecreeStorage
 
-/// What a generation's files actually contain. In a copy of a running follower's directory, each file was copied at a different moment
-/// (docs/internals/backups.md, "Copies of its directory").
+/// What the files of a continuous backup's generation actually contain. If the directory was copied while the backup ran, each file dates
+/// from a different moment (docs/internals/backups.md, "Copies of its directory").
 package struct GenerationContents {
     /// The manifest as of the last round that the files fully contain. Nil if there is no such round.
     package private(set) var manifest: GenerationManifest?
@@ -14,7 +14,7 @@ package struct GenerationContents {
 
     /// Reads all logs. With `salvages`, missing or truncated snapshots are accepted.
     package init(_ listed: GenerationManifest, in directory: String, environment: StorageEnvironment, salvages: Bool = false) throws {
-        // Throw if a snapshot is inaccessible. It is not missing, so an older generation must not be used instead.
+        // Throw if a snapshot exists but can't be accessed. Treating it as missing would fall back to an older generation.
         for shard in listed.shards where shard.slot > 0 {
             _ = try environment.fileSystem.byteCount(of: GenerationManifest.tablePath(of: shard.name, in: directory))
         }
@@ -28,7 +28,7 @@ package struct GenerationContents {
             incompleteReason = damage?.description ?? incompleteReason ?? "the log of \(shard.name) ends before slot \(shard.end)"
             isDamaged = isDamaged || damage != nil
             guard listed.round == nil else { continue }
-            // Release 0.3.0 recorded no rounds. The missing entries are at least as recent as the last one present.
+            // Release 0.3.0 recorded no rounds, so use the time of the last entry that is present. The missing entries can't be older.
             let time: UInt64? = try last.map {
                 try listed.log(of: shard, in: directory, environment).entryWriteTimes().estimatedUnixMilliseconds(of: $0)
             }

@@ -16,13 +16,14 @@ struct KeyMoveLog {
     private let initialTransfers: KeyTransfers
     private var handOvers: [KeyTransfer.Link: Attempts] = [:]
     private var opens: [KeyTransfer.Link: Attempts] = [:]
-    /// For each attempt, the `sourceSlotCount` of its first `open`: the slot of the handover, plus the source's own `sourceSlotCount` at that slot.
+    /// For each attempt to move keys, the `sourceSlotCount` in its first `open` entry. That is the slot of the source shard's handover,
+    /// plus the source's own `sourceSlotCount` at that slot.
     private var slotsBeforeOfOpens: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
-    /// For each attempt, the highest `sourceSlotCount` that a handover in this log may have sent to the receiver.
+    /// For each attempt to move keys, the highest `sourceSlotCount` that a handover in this log may have sent to the receiving shard.
     private var slotsBeforeOfHandOvers: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
-    /// An upper bound on the shard's own `sourceSlotCount`, as of the entries scanned so far. It also counts entries that were refused.
+    /// An upper bound on this shard's `sourceSlotCount` after the entries scanned so far. Refused entries are counted too.
     private var ownSlotsBeforeMax: UInt64
-    /// The first deletion of rows that have moved, and the newest attempt that had been handed over by then.
+    /// For each transfer, the slot that first deletes the moved rows, and the newest attempt that had been handed over by then.
     private var removals: [KeyTransfer.Link: (slot: UInt64, attempt: UInt64)] = [:]
 
     init(_ log: BackupLog, before: KeyTransfers) throws(StorageError) {
@@ -54,8 +55,8 @@ struct KeyMoveLog {
         }
     }
 
-    /// Returns the slot of the attempt's last handover. Nil if the log ends before the handover that the receiver's `open`, with this
-    /// `sourceSlotCount`, followed. Such a log may still have handovers that were refused because keys were locked.
+    /// Returns the slot of the attempt's last handover entry. Nil if this log ends before the handover that sent `sourceSlotCount` to the
+    /// receiving shard. Such a log may still have earlier handovers, which were refused because keys were locked.
     private func lastHandOver(_ link: KeyTransfer.Link, attempt: UInt64, reaching sourceSlotCount: UInt64) -> UInt64? {
         slotsBeforeOfHandOvers[link]?[attempt] ?? 0 >= sourceSlotCount ? handOvers[link]?[attempt]?.upperBound : nil
     }
@@ -66,13 +67,13 @@ struct KeyMoveLog {
             || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
     }
 
-    /// Whether the shard serves the keys that arrive over `link` by `slot`. Only the last attempt can have opened.
+    /// Whether the shard has begun, by `slot`, to serve the keys that it receives over `link`. Only the last attempt can have succeeded.
     func hasOpened(_ link: KeyTransfer.Link, by slot: UInt64) -> Bool {
         initialTransfers[link]?.hasArrived == true || opens[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
     }
 
-    /// The dependencies between the logs' steps. A shard without a log imposes none. With `sourcesMayLag`, neither does a source whose log
-    /// ends before its handover.
+    /// Returns the dependencies between the split and merge steps in `logs`. Shards without a log are ignored. With `sourcesMayLag`, so is
+    /// a source shard whose log ends before its handover.
     static func steps(_ logs: [String: KeyMoveLog], of cluster: ClusterDescription, sourcesMayLag: Bool) -> [MoveDependency] {
         (cluster.shards + cluster.removedShards).flatMap { shard -> [MoveDependency] in
             let source = shard.source.flatMap { cluster.history[$0] }

@@ -4,7 +4,7 @@ import DecreeReplica
 package import DecreeShardState
 package import DecreeSharding
 
-/// Which table has the valid rows for each key range, even in the middle of a split or a merge.
+/// Records which shard's table has the valid rows for each key range, even in the middle of a split or a merge.
 package struct KeyOwnership {
     /// The key ranges of each table, by shard name.
     package private(set) var ranges: [String: [KeyBounds]]
@@ -12,7 +12,7 @@ package struct KeyOwnership {
     package private(set) var laggingShards: Set<String> = []
     private let transfers: [String: KeyTransfers]
 
-    /// Derives the ranges from each table's transfers. Keys in mid-handover count for the source shard, which has their latest state.
+    /// Derives each table's key ranges from its transfers. Keys in mid-handover belong to the source shard, which has their latest values.
     package init(_ transfers: [String: KeyTransfers]) {
         self.transfers = transfers
         let byNumber = Dictionary(transfers.map { (ShardID(name: $0).rawValue, $1) }) { $1 }
@@ -27,7 +27,7 @@ package struct KeyOwnership {
         self.ranges = ranges
     }
 
-    /// Derives the ranges for tables that may be far apart in time. If several tables have a key, its most recent owner wins.
+    /// Derives the key ranges of tables that may date from very different times. If several tables have a key, its latest owner gets it.
     package init(_ transfers: [String: KeyTransfers], laggingIn cluster: ClusterDescription) {
         self.init(transfers)
         for stretch in cluster.history.stretches {
@@ -53,8 +53,8 @@ package struct KeyOwnership {
         if case .split = transfer.link { .first } else { .mergeFrom(ShardID(name: shard).rawValue) }
     }
 
-    /// Throws if two tables have the same keys or, unless `allowsGaps`, if keys that move are in none. A table that does not know its range
-    /// yet counts only for its initial range in the cluster file.
+    /// Throws if two tables own the same keys. Unless `allowsGaps`, also throws if moved keys are in no table. A table that has not
+    /// recorded its key range yet is taken to own only its initial range in the cluster file.
     package func check(against cluster: ClusterDescription, allowsGaps: Bool) throws(ExitFailure) {
         let known: [KeyBounds] = ranges.filter { transfers[$0.key]?.incoming != nil }.values.joined().sorted {
             $0.lower.lexicographicallyPrecedes($1.lower)
@@ -93,8 +93,8 @@ package struct KeyOwnership {
             && cluster.shards.allSatisfy { transfers[$0.name].map(outline) == outline(KeyTransfers(finished: $0, in: cluster.history)) }
     }
 
-    /// Whether the tables and the cluster file know of the same removed shards. A table remembers each shard that it exchanged keys with.
-    /// If the file did not, a new shard could reuse that name, and would receive no keys.
+    /// Whether the tables and the cluster file list the same removed shards. A table remembers each shard that it exchanged keys with. If
+    /// the file omitted one, a new shard could reuse its name, and would then receive no keys.
     func agreeOnRemovedShards(with cluster: ClusterDescription) -> Bool {
         let others = Set<UInt32>((cluster.shards + cluster.removedShards.filter(\.isSplitCancelled)).map(\.id.rawValue))
         func links(_ transfers: KeyTransfers) -> [KeyTransfer.Link: KeyBounds] {

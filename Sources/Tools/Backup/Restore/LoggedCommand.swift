@@ -32,12 +32,12 @@ package struct CommandName: Hashable, Sendable, CustomStringConvertible {
     package func isInShard(_ name: String, shardCount: Int) -> Bool { shard == name || shard == nil && shardCount == 1 }
 }
 
-/// One client request, or one shard's part of it: a write, a transaction or a script.
+/// One client request (a write, a transaction or a script) as one shard's log records it.
 package struct LoggedCommand {
     /// The command's position in its entry. Nil unless the entry has commands from a pipeline, or from several clients.
     package let position: Int?
     package let writes: [AnyWrite]
-    /// Whether the writes are the result of a script, or of a command that read several shards.
+    /// Whether the log has only the resulting writes, as for a script, or for a command that read from several shards.
     package var hasOnlyEffects = false
 
     package var writtenKeys: [Key] { writes.flatMap(\.operation.writtenKeys) }

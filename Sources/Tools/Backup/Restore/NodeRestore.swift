@@ -14,7 +14,7 @@ package struct NodeRestore {
     private let cluster: ClusterDescription
     private let node: NodeDescription
     private let directory: String
-    /// The source's cluster file, if the node is to run with it.
+    /// The text of the source's cluster file, if the restored node will use that file.
     private var clusterFileText: String?
     /// False if the map is used in place of the cluster file. The map lacks `tls` and the users, so no node may run with it.
     private var knowsTLSAndUsers = true
@@ -61,8 +61,8 @@ package struct NodeRestore {
         if let dataLossFailure { throw dataLossFailure }
     }
 
-    /// Fills the directory, and returns `PastTables.dataLossFailure`. A marker keeps nodes from starting there until this succeeds. Otherwise a node
-    /// would start empty after a refused, failed or interrupted restore.
+    /// Fills the node's directory, and returns `PastTables.dataLossFailure`. Until it succeeds, a marker file keeps a node from starting
+    /// there, since the node would start empty after a refused, failed or interrupted restore.
     private func populateDirectory(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure)
         -> ExitFailure?
     {
@@ -106,7 +106,7 @@ package struct NodeRestore {
             let replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
                 createsReplicaAsWitness: item.shard.witnesses.contains(node.id))
-            // Keep the folder private: the copy of a single-file backup holds its users' password hashes until it becomes a table.
+            // Keep the folder private: the copy of a single-file backup contains password hashes until it is converted into a node's table.
             let isPrivate = try StoredACLUsers.json(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
             let origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
             if isPrivate {

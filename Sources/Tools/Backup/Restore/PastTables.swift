@@ -5,20 +5,20 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
-/// The tables of a cluster as of one instant, in the shards that it had then.
+/// A cluster's tables as they were at one time in the past, one for each shard that existed then.
 package struct PastTables {
     package let clusterName: String
     /// The tables' paths, by shard name.
     package let paths: [String: String]
-    /// Which table has which keys. Nil for a plain backup, whose files must not be moved.
+    /// The key ranges that each table owns. Nil if the tables are a plain backup's own files, which must not be moved.
     package let keys: KeyOwnership?
     /// The shards that may lack acknowledged writes.
     package let incomplete: [String]
     /// How the logs were applied to reach the instant. Nil if the source has no logs.
     package var rewind: Rewind?
     var salvagedUsers: SavedUsers?
-    /// The failure that the command exits with after writing its result. Nil if the requested keys lack no writes, or the user accepted
-    /// that.
+    /// The error to exit with, after the result is written, because requested keys may lack writes. Nil if they don't, or if the user
+    /// accepted that.
     var dataLossFailure: ExitFailure?
 }
 
@@ -26,7 +26,7 @@ package struct PastTables {
 package struct PastKeys: SavedKeys {
     package let clusterName: String
     private let tables: [(path: String, ranges: [KeyBounds])]
-    /// The keys of the shards that lack no acknowledged write.
+    /// The key ranges of the shards that have all acknowledged writes.
     private let completeRanges: [KeyBounds]
     private let scratch: String
 

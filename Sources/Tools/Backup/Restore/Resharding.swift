@@ -52,8 +52,8 @@ enum Resharding {
         }
     }
 
-    /// Throws if one shard's expiry clock is far ahead, since all new shards get the latest of these times. An idle shard's clock stands
-    /// still, so a time in the past is harmless.
+    /// Throws if one shard's clock is far ahead. All new shards get the latest of `times`, so other keys would expire early. A clock that
+    /// is behind is harmless, since an idle shard's clock stands still.
     private static func requireClocksAgree(_ times: [String: UInt64]) throws(ExitFailure) {
         guard let latest = times.max(by: { $0.value < $1.value }), let earliest = times.min(by: { $0.value < $1.value }) else { return }
         let lead = latest.value - min(latest.value, max(earliest.value, UInt64(Date().timeIntervalSince1970 * 1000)))

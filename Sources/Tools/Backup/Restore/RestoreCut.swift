@@ -7,16 +7,16 @@ import DecreeStorage
 /// Which shards a restore uses, and how far it applies their logs (docs/internals/backups.md, "Going back"). It changes no file.
 struct RestoreCut {
     let shards: [TableWithLog]
-    /// The last slot of each shard's log that the point allows. The cut may lie before it.
+    /// For each shard, the last log slot at or before the restore point. The cut may be earlier, to keep transactions whole.
     let ends: [String: Slot]
     let rollForward: RollForward
-    /// Nil unless the point is a command.
+    /// Where each log ends for `--before` a command. Nil for any other restore point.
     let boundary: CommandBoundary?
     private let logs: [String: KeyMoveLog]
     private let cluster: ClusterDescription
 
-    /// Finds the cut. With `logsMayLag`, an old copy of a merged shard is used only if keys are missing without it, since its short log
-    /// would force an earlier cut on the other shards.
+    /// Finds the last slot to restore in each shard. With `logsMayLag`, an old copy of a merged shard is used only if keys would otherwise
+    /// be missing, since its short log would force an earlier cut on the other shards.
     init(_ all: [TableWithLog], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool) throws {
         var logs: [String: KeyMoveLog] = [:]
         for shard in all { logs[shard.name] = try KeyMoveLog(shard.log, before: try shard.table.keyTransfers()) }
@@ -29,7 +29,7 @@ struct RestoreCut {
             try RestoreCut(all, logs.filter { !spare.map(\.name).contains($0.key) }, cluster, point, logsMayLag)
         }
         var found = try cut()
-        // Each added shard may move the cut back to before another shard's keys arrived, so repeat.
+        // Repeat, since adding a shard may move the cut back to a time before another shard received its keys.
         while let needed = found.lastNeededShard(of: spare) {
             invariant(spare.contains { $0.id == needed }, "each further cut uses one more shard")
             spare.removeAll { $0.id == needed }
@@ -38,7 +38,7 @@ struct RestoreCut {
         self = found
     }
 
-    /// Uses the shards that `logs` names.
+    /// Finds the cut using only the shards that have an entry in `logs`.
     private init(
         _ all: [TableWithLog], _ logs: [String: KeyMoveLog], _ cluster: ClusterDescription, _ point: RestorePoint, _ logsMayLag: Bool
     )
@@ -65,21 +65,22 @@ struct RestoreCut {
         }
     }
 
-    /// The shards that the restore has no table of, and whose keys may have had newer values than the other tables hold.
+    /// The shards for which the restore has no table, although they may have had newer values of some keys than the other tables.
     var absentShards: [String] {
         (cluster.shards + cluster.removedShards).filter { shard in
             logs[shard.name] == nil && (shard.source != nil || shard.target != nil) && !laterShardsHaveKeys(of: shard)
         }.map(\.name)
     }
 
-    /// The latest `spare` shard whose keys no table in use has. It is added first, since it may also hold the keys of earlier ones.
+    /// Returns the unused shard to add next: one whose keys no table in use has. The keys' latest owner is preferred, since it may also
+    /// have the keys of earlier owners.
     private func lastNeededShard(of spare: [ShardDescription]) -> ShardID? {
         let needed = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
         let earlier = Set<ShardID>(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
         return needed.last { !earlier.contains($0) }
     }
 
-    /// Whether, by the cut, every key that the shard ever owned has reached a later owner.
+    /// Whether all keys that `shard` ever owned have moved on to other shards by the time of the cut.
     private func laterShardsHaveKeys(of shard: ShardDescription) -> Bool {
         cluster.history.stretches.filter { $0.holders.contains(shard.id) }.allSatisfy { stretch in
             let way = stretch.holders.drop { $0 != shard.id }.compactMap { cluster.history[$0] }

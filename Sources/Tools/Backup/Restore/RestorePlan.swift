@@ -31,8 +31,8 @@ package struct RestorePlan: Hashable, Sendable {
             && !disagreesOnRemovedShards(than: cluster) { "\(path)/\($0).sqlite" }
     }
 
-    /// Whether the tables and `cluster` disagree on removed shards. False if a table is damaged, or has handed over some of its shard's
-    /// keys: the restore refuses such a table later.
+    /// Whether the tables and `cluster` list different removed shards. False if a table is damaged, or has handed over some of its shard's
+    /// keys, since the restore refuses such a table later anyway.
     private static func disagreesOnRemovedShards(than cluster: ClusterDescription, path: (_ shard: String) -> String) -> Bool {
         var transfers: [String: KeyTransfers] = [:]
         for shard in cluster.shards {
@@ -53,7 +53,7 @@ package struct RestorePlan: Hashable, Sendable {
         return (manifest.cluster, Dictionary(manifest.shards.map { ($0.name, "\(path)/\($0.file)") }) { $1 })
     }
 
-    /// `path` is a directory or a single file from `decree backup`, for which `hasSameShards` is true. Only `checkFiles` reads whole files.
+    /// Plans the restore, without reading any file in full. `path` is a directory or a single file, for which `hasSameShards` must be true.
     package init(backup path: String, cluster: ClusterDescription, node: NodeID) throws(ExitFailure) {
         let name: String
         var notes: [String] = []

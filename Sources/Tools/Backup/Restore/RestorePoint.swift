@@ -19,7 +19,7 @@ package struct TableWithLog {
     let time: UInt64
     let times: EntryWriteTimes
 
-    /// `takenBy` is a time at which the table is known to have existed. `followedUntil` is the time of a follower's last round.
+    /// `takenBy` is a time at which the table is known to have existed. `followedUntil` is when the continuous backup last fetched logs.
     package init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max, followedUntil: UInt64? = nil)
         throws(StorageError)
     {
@@ -62,14 +62,14 @@ package enum RestorePoint: Hashable, Sendable {
     case until(UInt64)
     case before(CommandName)
 
-    /// Whether the shard's log has the named entry right after `end`, or its own part of the named flush.
+    /// Whether the entry after `end` in the shard's log is the entry that `--before` names, or this shard's share of the named flush.
     func namesEntry(after end: Slot?, in shard: TableWithLog) throws(StorageError) -> Bool {
         guard case .before(let name) = self, let end, let entry = try shard.log.entry(at: end.next) else { return false }
         return name.shard == nil || name.shard == shard.name || entry.flush != nil
     }
 
-    /// The shards of a continuous backup whose logs may end before the named entry. While the backup can't reach one shard it continues
-    /// with the others, so it has all writes only up to `followedUntil`.
+    /// Returns the shards whose backed-up logs may end before the entry that `--before` names. A continuous backup that can't reach one
+    /// shard continues with the others, so it is complete only up to `followedUntil`.
     func shardsEndingEarlier(among shards: [TableWithLog], followedUntil: UInt64, ends: [String: Slot]) throws(StorageError) -> [String] {
         guard case .before(let name) = self, let named = shards.first(where: { name.isInShard($0.name, shardCount: shards.count) }),
             let entry = try named.log.entry(at: name.slot),
@@ -79,7 +79,7 @@ package enum RestorePoint: Hashable, Sendable {
         return shards.filter { ends[$0.name] == $0.log.lastSlot }.map(\.name)
     }
 
-    /// A warning if the named entry holds several commands, since the operator may have meant only one of them.
+    /// Returns a warning if the entry that `--before` names has several commands, since the operator may have meant only one of them.
     func sharedEntryWarning(in shards: [TableWithLog]) throws(StorageError) -> String? {
         guard case .before(let name) = self, name.position == nil,
             let shard = shards.first(where: { name.isInShard($0.name, shardCount: shards.count) }),

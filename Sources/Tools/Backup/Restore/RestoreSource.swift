@@ -22,12 +22,12 @@ package struct RestoreSource {
     private let point: RestorePoint
     /// Whether to read as much as possible from damaged files.
     let salvages: Bool
-    /// The keys that should have all their writes up to the point. Nil if missing writes only cause a warning.
+    /// The keys for which the source should have all writes up to the restore point. Nil if missing writes only cause a warning.
     private let wantedKeys: KeyFilter?
     /// The keys whose logs must reach the restore point. If they do not, the restore writes nothing.
     private var requiredKeys: KeyFilter? { salvages ? nil : wantedKeys }
 
-    /// The restore warns of a flush within this time before the restore point, since the operator probably wants to exclude that flush.
+    /// A flush within this time before the restore point causes a warning, since the operator probably meant to exclude it.
     private static let flushWarningMilliseconds: UInt64 = 60_000
 
     package init(_ paths: [String], point: RestorePoint, salvages: Bool = false, requiring requiredKeys: KeyFilter? = nil)
@@ -171,7 +171,7 @@ package struct RestoreSource {
         }
     }
 
-    /// The source's latest users, regardless of the point.
+    /// Returns the source's newest ACL users, whatever the restore point is.
     private func users(of past: PastTables, report: (String) -> Void) throws -> SavedUsers? {
         switch kind {
         case .backup(let path): try salvages ? past.salvagedUsers : SavedUsers(backup: path)
@@ -183,7 +183,7 @@ package struct RestoreSource {
 
     private static func scratchPath(_ shard: String, in directory: String) -> String { "\(directory)/\(shard).former" }
 
-    /// Brings the tables to the point. Only a source that does not describe its shards needs `cluster`.
+    /// Rolls the tables forward to the restore point. `cluster` is evaluated only if the source does not describe its own shards.
     private func prepareTables(in directory: String, for cluster: @autoclosure () throws -> ClusterDescription, report: (String) -> Void)
         throws -> PastTables
     {
@@ -221,7 +221,7 @@ package struct RestoreSource {
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
             incomplete.formUnion(found.incompleteShards)
-            // Stopped nodes acknowledged the writes in their logs, including those past a cut that another shard's log forces.
+            // Stopped nodes acknowledged all writes in their logs, so a shard loses writes if another log forces an earlier cut.
             let cutShort = nodes != nil && point == .end ? rewind.heldBackShards : []
             return PastTables(
                 clusterName: name, paths: paths, keys: rewind.keys, incomplete: incomplete.sorted(), rewind: rewind,
@@ -258,8 +258,8 @@ package struct RestoreSource {
             defer { withExtendedLifetime(nodes) {} }
             var shards = try nodes.shards(found: &found, report: report) { Self.scratchPath($0, in: directory) }
             if point == .end, !nodes.salvagedShardNames.isEmpty {
-                // Apply the whole logs, since a cut can't lie before a table. Otherwise one transaction would take the intact shards back
-                // to where a damaged log ends.
+                // Apply each log in full before choosing the cut, which then can't be earlier. Otherwise a single cross-shard transaction
+                // could force the intact shards back to where a damaged log ends.
                 for shard in shards { try shard.table.rollForward(shard.log, through: shard.log.lastSlot) }
                 shards = try shards.map { try TableWithLog(name: $0.name, table: $0.table, log: $0.log) }
             }
@@ -267,7 +267,7 @@ package struct RestoreSource {
         }
     }
 
-    /// Throws if a required key may have been written between the end of its log and the point, and so would get an outdated value.
+    /// Throws if the log of a required key ends before the restore point, so that the key might get an outdated value.
     private func requireLogsReachPoint(_ rewind: Rewind, incomplete: Set<String>, advice: String) throws(ExitFailure) {
         let short = shardsLackingWrites(rewind, incomplete: incomplete)
         guard point != .end, requiredKeys != nil, !short.isEmpty else { return }
@@ -276,10 +276,10 @@ package struct RestoreSource {
                 + "were then: \(advice), or accept that with --allow-missing-writes")
     }
 
-    /// The shards in which wanted keys may lack writes.
+    /// Returns the shards that may lack writes to any of `wantedKeys`.
     private func shardsLackingWrites(_ rewind: Rewind, incomplete: Set<String>) -> [String] {
         guard let wantedKeys else { return [] }
-        // A log that ends early also holds back the shards that it shares a transaction or a move of keys with.
+        // A log that ends early also forces an earlier cut on the shards that share a transaction, a split or a merge with it.
         let heldBack = incomplete.isEmpty ? [] : rewind.heldBackShards
         return incomplete.union(heldBack).union(rewind.keys.laggingShards).sorted().filter { name in
             // When salvaging, ignore the key ranges: a damaged shard may have lost its record of them.
@@ -299,7 +299,7 @@ package struct RestoreSource {
         )
     }
 
-    /// Returns the shards that the doubts affect. With required keys, throws instead if a doubt affects one of them.
+    /// Returns the shards in which `--before` may be inexact. If there are `requiredKeys`, throws if one of them is affected instead.
     private func shardsWithAmbiguousBoundary(_ doubts: [BoundaryDoubt], _ report: (String) -> Void) throws(ExitFailure) -> Set<String> {
         guard let requiredKeys else {
             if let first = doubts.first { report(first.text) }
@@ -314,7 +314,7 @@ package struct RestoreSource {
         throws -> Set<String>
     {
         var openEnds = rewind.ends
-        // The entry that `--before` names has taken effect, although a node that was killed may not have recorded that it is chosen.
+        // Assume that the entry that `--before` names was chosen, even if a killed node did not get to record that.
         for shard in shards where try point.namesEntry(after: rewind.ends[shard.name], in: shard) { openEnds[shard.name] = nil }
         let minorities = try nodes.shardsWithoutMajority(upTo: openEnds)
         let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
@@ -365,7 +365,8 @@ package struct RestoreSource {
         }
     }
 
-    /// Whether the entry's timestamp is in the future, or after those of later entries. It may then have been written before the instant.
+    /// Whether the entry's timestamp is in the future, or later than those of the entries after it. The entry may then have been written
+    /// before the restore point.
     private static func mayBeStampedTooLate(_ slot: Slot, in shard: TableWithLog) throws(StorageError) -> Bool {
         guard let row = try row(slot, in: shard) else { return false }
         let now = UInt64(Date().timeIntervalSince1970 * 1000)

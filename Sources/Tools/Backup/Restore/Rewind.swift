@@ -5,10 +5,10 @@ import DecreeShardState
 package import DecreeSharding
 import DecreeStorage
 
-/// Brings a cluster's tables to one instant of their logs. The result has each transaction entirely or not at all, and each key in one
-/// shard.
+/// Rolls a cluster's tables forward to one point in their logs. The result has each transaction entirely or not at all, and each key in
+/// exactly one shard.
 package struct Rewind {
-    /// The last slot of each shard's log that the point allows. The cut may lie before it.
+    /// For each shard, the last log slot at or before the restore point. The cut may be earlier, to keep transactions whole.
     package let ends: [String: Slot]
     /// The last log slot applied to each shard's table. Shards that are not needed are left out.
     package let cut: [String: UInt64]
@@ -17,12 +17,12 @@ package struct Rewind {
     package let keys: KeyOwnership
     /// The shards that have no table here, and may have had newer values. See `RestoreCut.absentShards`.
     package let absentShards: [String]
-    /// False if a table already contained a transaction whose part is missing from another shard's log.
+    /// Whether no transaction is split. False if a snapshot already had a transaction that is missing from another shard's log.
     package let hasWholeTransactions: Bool
     /// Why a restore `--before` a command may be inexact. Empty for any other restore point.
     package let doubts: [BoundaryDoubt]
 
-    /// The shards whose cut lies before the end that the point allows.
+    /// The shards whose logs were applied only up to a slot before the restore point, to stay consistent with other shards.
     var heldBackShards: [String] { ends.filter { Slot(cut[$0.key] ?? 0) < $0.value }.map(\.key) }
 
     /// `cluster` lists all these shards, with their splits and merges. With `logsMayLag`, the logs may end days apart. With `allowsGaps`,

@@ -5,10 +5,9 @@ import DecreeStorage
 
 /// What a salvage lost in each shard, and the report for the operator.
 struct SalvageReport {
-    /// Each shard's losses, by shard name.
     var losses: [String: TableLosses] = [:]
 
-    /// The shards that may lack something.
+    /// The shards in which the salvage may have lost data.
     var incompleteShards: [String] { losses.filter { !$0.value.isEmpty }.keys.sorted() }
 
     /// The report's lines. `tables` are the paths of the finished tables, by shard name.

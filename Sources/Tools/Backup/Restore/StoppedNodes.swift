@@ -21,7 +21,7 @@ struct StoppedNodes {
     private let directoriesWithoutMap: [String]
     /// Replicas that never joined a group, although their shard has started.
     private let neverJoinedReplicas: [StoredReplica]
-    /// Whether the map's replicas have different first members. Nothing else reveals two clusters if the directories share no shard.
+    /// Whether the map's replicas disagree on its initial members. If the directories share no shard, only this reveals two clusters.
     private let hasTwoMaps: Bool
 
     /// `given` is the restore's cluster file. It is used if the nodes have no map written by `decree apply`.
@@ -64,7 +64,7 @@ struct StoppedNodes {
             let unusable = try damaged[shard.name, default: []] + Self.quarantinedReplicas(shard, in: paths, aheadOf: own)
             let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
             if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
-            // A new shard may never have started, and a merged one may be empty. `KeyOwnership` determines whether it had keys.
+            // A shard of a split or a merge may be missing, since it may never have started, or be empty. `KeyOwnership` checks that later.
             guard shard.source == nil, shard.target == nil, !salvages else { return nil }
             if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.awaitsBootstrap }) { return nil }
             throw ExitFailure.configuration(
@@ -137,10 +137,10 @@ struct StoppedNodes {
         return copies
     }
 
-    /// The shards that come from damaged replicas.
+    /// The names of the shards that are salvaged from damaged replicas.
     var salvagedShardNames: [String] { replicas.filter(\.isSalvaged).map(\.name) }
 
-    /// The shards whose absent replicas could have acknowledged writes on their own. `ends` are the last slots that the restore needs.
+    /// Returns the shards whose missing replicas could form a quorum by themselves. `ends` are the last slots that the restore needs.
     func shardsWithoutMajority(upTo ends: [String: Slot]) throws -> [String] {
         try replicas.filter { try ends[$0.name].map($0.lacksMajority) ?? false }.map(\.name)
     }
@@ -163,7 +163,7 @@ struct StoppedNodes {
         return folder
     }
 
-    /// The newest map in `paths` as a cluster file, with `tls` and the users from a node's `own` file. The rest of `own` may be much older.
+    /// Returns the newest map in `paths` as a cluster file. Only `tls` and the users come from `own`, a node's file that may be much older.
     static func currentClusterFile(_ own: ParsedFile, among paths: [String]) throws -> ParsedFile {
         guard let map = try newestMap(of: paths), map.epoch > ClusterMap.firstEpoch else { return own }
         return map.rows == own.rows ? own : try ParsedFile(text: map.rows.text(withAccessOf: own.text), name: "the map")

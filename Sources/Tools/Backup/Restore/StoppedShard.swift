@@ -10,7 +10,7 @@ struct StoppedShard {
     private enum Source {
         /// The full replica with the highest chosen index, and the rest of its group.
         case intact(ReplicaRestoreSource, others: [StoredReplica])
-        /// The damaged replicas whose logs end later than any intact replica's, plus the best intact replica.
+        /// Salvage the shard from the best intact replica, and from the damaged replicas whose logs end later than any intact replica's.
         case salvage([ReplicaSalvage])
     }
 
@@ -19,7 +19,8 @@ struct StoppedShard {
     private let damaged: [DamagedReplica]
     private let salvages: Bool
 
-    /// Nil if no replica has keys. Without `salvages`, damage is an error unless the intact replicas have every acknowledged write.
+    /// Chooses the replicas to restore from. Nil if none has keys. Without `salvages`, throws if a replica is damaged and the intact ones
+    /// may lack an acknowledged write.
     init?(_ owner: ReplicaOwner, members: [StoredReplica], damaged: [DamagedReplica], salvages: Bool) throws {
         if let other = members.first(where: { $0.bootstrapMembersIfJoined != members[0].bootstrapMembersIfJoined }) {
             throw ExitFailure.configuration(
@@ -30,7 +31,7 @@ struct StoppedShard {
         var best: ReplicaRestoreSource?
         for replica in members.filter(\.holdsShardData).sorted(by: { $0.chosenUpTo > $1.chosenUpTo }) where best == nil {
             do throws(StorageError) { best = try ReplicaRestoreSource(of: replica) } catch {
-                // A salvage treats any error but `.busy` as damage, since a bad page can cause any. It rejects unusable files itself.
+                // When salvaging, any error but `.busy` counts as damage: a bad page can cause any. The salvage rejects unusable files.
                 guard error.isAboutContents || salvages && error.kind != .busy else { throw error }
                 damaged.append((replica.directory, error))
             }
@@ -67,7 +68,7 @@ struct StoppedShard {
         return others.map(\.chosenUpTo).reduce(best.replica.chosenUpTo, max)
     }
 
-    /// Whether the absent replicas could have acknowledged writes up to `end` on their own.
+    /// Whether writes up to `end` may be missing, because the replicas that are not available here could form a quorum by themselves.
     func lacksMajority(upTo end: Slot) throws(StorageError) -> Bool {
         guard case .intact(let best, let others) = source, end >= best.replica.chosenUpTo else { return false }
         return try !best.replica.intersectsEveryQuorum(with: others)
@@ -92,12 +93,12 @@ struct StoppedShard {
         return try TableWithLog(name: name, table: table, log: log)
     }
 
-    /// Whether the intact replicas have every acknowledged write. A replica with a damaged table still contributes its log, which must
-    /// reach back to `best`.
+    /// Whether the undamaged files have every acknowledged write. The log of a replica with a damaged table counts too, if it continues the
+    /// table of `best` without a gap.
     private static func hasAllAcknowledgedWrites(_ best: StoredReplica, _ others: [StoredReplica], damaged: [DamagedReplica])
         throws(StorageError) -> Bool
     {
-        // A damaged replica may be ahead of all logs, if one of the intact directories is an older copy.
+        // Check whether a damaged replica is ahead of all intact logs, as it can be if one of the intact directories is an older copy.
         var end = best.chosenUpTo
         for replica in [best] + others { _ = try replica.log.scanEntriesAndDamage(after: end) { end = $0.last?.slot ?? end } }
         guard !damaged.contains(where: { (try? ReplicaSalvage(replicaDirectory: $0.directory))?.lastRecoverableSlot ?? .none > end }) else {

@@ -16,7 +16,7 @@ package struct LoggedCommit: Hashable, Sendable {
     }
 }
 
-/// A step of a split or a merge, and the step in the other shard that had to come first.
+/// An ordering constraint within a split or a merge: the log entry `own` depends on the entry `needs` in the other shard's log.
 package struct MoveDependency: Hashable, Sendable {
     let own: PreparedSlot
     let needs: PreparedSlot
@@ -29,10 +29,10 @@ package struct BackupCut: Hashable, Sendable {
     package typealias Commits = ((LoggedCommit) -> Void) throws -> Void
 
     package private(set) var slots: [String: UInt64]
-    /// False if a snapshot has a commit whose prepare is beyond the cut, which means that some log ends too early.
+    /// Whether the cut splits no transaction. False if a log ends too early, so that a commit in a snapshot lacks one of its prepares.
     package private(set) var hasWholeTransactions: Bool = true
 
-    /// Each range goes from a shard's snapshot to the end of its log.
+    /// Finds the latest consistent cut within `ranges`. Each shard's range runs from its snapshot's slot to the end of its log.
     package init(within ranges: [String: ClosedRange<UInt64>], moves: [MoveDependency] = [], _ forEachCommit: Commits) rethrows {
         slots = ranges.mapValues(\.upperBound)
         var former: [String: UInt64] = [:]
@@ -53,7 +53,8 @@ package struct BackupCut: Hashable, Sendable {
         }
     }
 
-    /// The lowest cut that keeps all entries up to `slotsBeforeCommand`, and every transaction that a shard had prepared by its slot in `slotsBeforeCommand`.
+    /// Returns the earliest cut that includes each shard's entries up to its slot in `slotsBeforeCommand`, and all transactions that it had
+    /// prepared by that slot.
     static func slotsNeeded(by slotsBeforeCommand: [String: UInt64], moves: [MoveDependency], _ forEachCommit: Commits) rethrows -> [String:
         UInt64]
     {
@@ -74,7 +75,7 @@ package struct BackupCut: Hashable, Sendable {
         return slots
     }
 
-    /// The prepared transactions that the backup commits. `parts` are the open transactions in each shard's table at this cut.
+    /// Returns the prepared cross-shard transactions that the backup must commit. `parts` has each shard's open transactions at this cut.
     package func commits(
         among parts: [String: [OpenTransaction]], _ forEachCommit: Commits
     ) rethrows -> [TransactionID: [PreparedSlot]] {
@@ -92,14 +93,14 @@ package struct BackupCut: Hashable, Sendable {
             }
             if slots.count == votes.participants.count { commits[id] = slots }
         }
-        // Another participant may have committed and forgotten the transaction. The only record may then be in a snapshot, or past the cut.
+        // Search the commits too: a shard may have committed and forgotten the transaction, leaving it only in its snapshot or log.
         try forEachCommit { commit in
             if prepared[commit.id] != nil, includes(commit.prepares) { commits[commit.id] = commit.prepares }
         }
         return commits
     }
 
-    /// Whether all of `prepares` are within the cut. A shard that the backup lacks imposes no limit: if a shard is added during a backup,
-    /// the check of the key ranges refuses the backup.
+    /// Whether all of `prepares` lie within the cut. Shards that the backup lacks are ignored: if a shard is added during a backup, a later
+    /// check of the key ranges fails the backup anyway.
     private func includes(_ prepares: [PreparedSlot]) -> Bool { prepares.allSatisfy { $0.slot <= slots[$0.shard] ?? .max } }
 }

@@ -16,7 +16,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         package var file: String
         /// The last slot in the file's table. A restored group continues after it.
         package var slot: UInt64
-        /// The last slot that comes from the shard's log. Later slots hold the backup's own decisions. Nil before release 0.3.0.
+        /// The last slot taken from the shard's log. The backup added any later ones, to settle open writes. Nil before release 0.3.0.
         package var cut: UInt64?
         package var bytes: UInt64
         /// `Checksum` of the file, 16 hexadecimal digits.
@@ -26,7 +26,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
 
         /// Whether the file at `path` is known to be identical to the one that the backup checked. Reads the whole file.
         package func isUnchanged(_ path: String) throws(ExitFailure) -> Bool {
-            // Without a `seal`, the backup comes from a release that did not verify the rows.
+            // A manifest without a `seal` comes from a release that did not verify the rows, so a matching hash proves too little.
             guard seal != nil else { return false }
             return hexadecimal(try BackupManifest.sizeAndChecksum(path).hash) == hash
         }

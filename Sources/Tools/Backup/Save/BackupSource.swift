@@ -20,7 +20,6 @@ package protocol BackupSource {
     func start(_ work: @escaping @Sendable () throws -> Void) -> BackgroundBackupTask
     /// Waits a moment before another attempt.
     func pause() throws
-    /// Shows a message to the operator.
     func report(_ line: String)
 }
 

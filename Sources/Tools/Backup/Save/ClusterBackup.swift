@@ -59,8 +59,8 @@ package struct ClusterBackup {
         }
     }
 
-    /// The leaderless shards, whose copies may lack writes. Empty if the backup fetches logs with `needsLeaders`, since a leader then
-    /// confirms each log's end.
+    /// Returns the shards without a leader, whose copies may lack writes. Empty if the backup fetches logs and `needsLeaders` is set, since
+    /// a leader then confirms the end of each log.
     private func incompleteShards(_ status: ClusterStatus) -> [String] {
         status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLogs) }
     }

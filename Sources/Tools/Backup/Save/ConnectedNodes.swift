@@ -19,14 +19,13 @@ final class ConnectedNodes: BackupSource {
     private var access: NodeAccess
     /// When a request to each node last timed out.
     private var timedOutAt: [String: Int64] = [:]
-    /// Connections with no replies outstanding.
     private var idleConnections: [String: [NodeClient]] = [:]
     private(set) var connectionCount: Int = 0
 
     /// The nodes in the last status, as fallbacks if the endpoint fails.
     private var fallbackAddresses: [String] = []
-    /// The cluster identity last seen at each address. Only at these addresses and the endpoint may the identity change, as after a
-    /// restore.
+    /// The cluster identity last seen at each address. A new identity, as after a restore, is accepted only from these addresses and from
+    /// the endpoint.
     private var identityByAddress: [String: ClusterIdentity] = [:]
     /// The cluster's identity in the last status. Each new connection must lead to this cluster.
     private var identity: ClusterIdentity?
@@ -34,10 +33,9 @@ final class ConnectedNodes: BackupSource {
     /// The node name that a status last showed for each address.
     private var nodeNameByAddress: [String: String] = [:]
 
-    /// How far the nodes' clocks are ahead of this machine's.
     private var clockOffsetMilliseconds: Int64 = 0
 
-    /// Whether the last status failed because a node refused the certificate or the login, and no other node returned one.
+    /// Whether the last attempt to get a status failed because a node refused the certificate or the login.
     private(set) var isAccessDenied: Bool = false
 
     init(_ access: NodeAccess) { (self.access, endpoint) = (access, access.endpoint) }
@@ -54,8 +52,8 @@ final class ConnectedNodes: BackupSource {
 
     private static var localWallMilliseconds: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 
-    /// Sets `clockOffsetMilliseconds` to the median, so that a single wrong clock is outvoted. A node's offset is 0 if the time that it reported lies
-    /// between `asked` and now.
+    /// Sets `clockOffsetMilliseconds` to the median of the nodes' clock offsets, so that one wrong clock is outvoted. A node's offset
+    /// counts as 0 if its reported time lies between `asked` and now.
     private func updateClockOffset(of status: ClusterStatus, asked: Int64) {
         let now = Self.localWallMilliseconds
         let offsets: [Int64] = status.nodes.compactMap { $0.status?.clockMilliseconds }.map { Int64(clamping: $0) }.map {
@@ -94,7 +92,7 @@ final class ConnectedNodes: BackupSource {
         for node in status.nodes where node.status != nil && node.via == nil { identityByAddress[node.client] = identity }
         updateClockOffset(of: status, asked: asked)
         fallbackAddresses = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
-        // Use no fallbacks if the advertised address leads to another node: a cluster restored from this one may be running there.
+        // Use no fallbacks if the endpoint's advertised address leads to another node, which may belong to a restored copy of the cluster.
         if access.routes.entry?.advertised == .otherNode { fallbackAddresses = [] }
         return status
     }
@@ -142,7 +140,7 @@ final class ConnectedNodes: BackupSource {
                     try take($0)
                     (hasAnswered, waitingSince) = (true, milliseconds)
                 }
-                // After a refusal, replies may still be outstanding. The next request would mistake one of them for its own.
+                // Reuse the connection only if no replies are outstanding, since the next request would read them as its own.
                 if requests.inFlightCount == 0 { idleConnections[node, default: []].append(client) }
                 return refusal
             } catch let error as QueryError {
@@ -161,7 +159,7 @@ final class ConnectedNodes: BackupSource {
         while !requests.isAnswered {
             for words in requests.takeRequestsToSend() { try client.request(words, timeoutSeconds: min(seconds, 30)) }
             let result = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
-            // A connection opened before the cluster got its password is not logged in.
+            // Treat `NOAUTH` as a broken connection too: a connection opened before the cluster got its password has not logged in.
             if case .failure(let error) = result, !error.serverReplied || error.code == .noauth { throw error }
             requests.recordAnswer()
             switch result {

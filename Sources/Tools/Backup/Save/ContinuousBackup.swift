@@ -20,14 +20,14 @@ package final class ContinuousBackup {
     private var progress: LogFollower.Progress = .current
     /// Why the last attempt failed. Kept so that the same message is not printed every second.
     private var lastWaitReason: String?
-    /// When to next tell the cluster how far the backup reaches. This and `nextRollOverAttemptAt` use the monotonic clock, since wall clocks may go
-    /// back.
+    /// When to next report the backup's progress to the cluster. Like `nextRollOverAttemptAt`, it uses the monotonic clock, since a wall
+    /// clock may go back.
     private var nextBackupNoticeAt: Int64 = 0
-    /// No new generation starts before this time, unless the current one ends.
+    /// The earliest time at which to try starting a new generation again. It does not apply if the current generation can't continue.
     private var nextRollOverAttemptAt: Int64 = 0
-    /// Damaged generations, which don't count as replacements for older ones.
+    /// The paths of damaged generations. They do not replace older generations, which therefore are not deleted.
     private var damagedGenerations: Set<String> = []
-    /// Generations already reported as kept beyond `--keep`.
+    /// The generations that have already been reported as being kept for longer than `--keep`.
     private var reportedOverdueGenerations: Set<String> = []
     private var hasWarnedOfFutureStart: Bool = false
     /// When the cluster began to refuse the certificate or the login.
@@ -35,13 +35,13 @@ package final class ContinuousBackup {
 
     private static let backupNoticeMilliseconds: Int64 = 10_000
     private static let retryMilliseconds: Int64 = 600_000
-    /// How long refusals are tolerated. The operator may change a password in the cluster first, and only then in its file.
+    /// How long to keep retrying a refused login. The operator may change a password in the cluster before changing the password file.
     private static let refusalMillisecondsMax: Int64 = 60_000
     /// How long a `GenerationReadLock` may delay a deletion, so that a hung reader can't fill the disk.
     private static let readLockMillisecondsMax: UInt64 = 3_600_000
-    /// The log size below which growth starts no new generation, since a short log replays quickly.
+    /// The size that the logs must reach before their growth starts a new generation. Shorter logs replay quickly enough.
     private static let generationLogBytesMin: UInt64 = 64 << 20
-    /// How many rounds a new generation gets to catch up. If none succeeds, the generation starts over.
+    /// The most rounds that a new generation may take to catch up with the cluster. After that, the generation starts over.
     private static let firstRoundsMax: Int = 30
 
     package init(out: String, retentionSeconds: Int, access readAccess: @escaping () throws -> NodeAccess) throws {
@@ -135,7 +135,7 @@ package final class ContinuousBackup {
         throw .configuration("the backup ends, since the cluster has refused it for a minute: \(error)")
     }
 
-    /// Whether to start a new generation. Queries about the past replay the log from a snapshot, so the log must not outgrow the snapshot.
+    /// Whether to start a new generation. That is due once the log outgrows the snapshot, since queries about the past must replay the log.
     /// A generation of release 0.3.0 is replaced too, since it can't be copied safely while it grows.
     private func needsSuccessor(_ generation: LogFollower) -> Bool {
         let manifest = generation.manifest
@@ -143,8 +143,8 @@ package final class ContinuousBackup {
             || generation.logByteCount > max(Self.generationLogBytesMin, manifest.shards.reduce(0) { $0 + ($1.bytes ?? 0) })
     }
 
-    /// Only warns about a generation that starts in the future. The follower can't tell whether the clocks were ahead then, or are behind
-    /// now, and in the second case a new generation would claim the wrong instants.
+    /// Warns once if the generation's start time is in the future. It starts no new generation, since the clocks may be behind now rather
+    /// than ahead then, and a new generation would then record wrong times.
     private func warnIfStartsInFuture(_ generation: LogFollower) {
         let startsInFuture = generation.manifest.since > source.wallMilliseconds + EntryWriteTimes.clockSkewMillisecondsMax
         guard startsInFuture, !exchange(&hasWarnedOfFutureStart, with: true) else { return }
@@ -179,7 +179,7 @@ package final class ContinuousBackup {
         lastWaitReason = new
     }
 
-    /// Starts a new generation, or else continues the current one: a disk too small for two generations may still fit the log of one.
+    /// Tries to start a new generation. If that fails, continues the current one, since the disk may only be too small for two.
     private func rollOver() throws {
         do { try beginGeneration() } catch let error where (error as? ExitFailure)?.isUnavailable != true {
             try deleteOldGenerations()
@@ -250,7 +250,7 @@ package final class ContinuousBackup {
         return follower
     }
 
-    /// Deletes unfinished and expired generations. A generation expires `--keep` after a later one that continues it has taken over.
+    /// Deletes unfinished and expired generations. A generation expires once its successor has been in use for the `--keep` period.
     private func deleteOldGenerations() throws {
         let all = try GenerationManifest.all(in: out, running: current)
         let fileSystem = StorageEnvironment.onRealFileSystem().fileSystem

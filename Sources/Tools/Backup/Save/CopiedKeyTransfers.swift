@@ -7,7 +7,8 @@ package struct CopiedKeyTransfers {
 
     package init(_ transfers: [ShardID: KeyTransfers]) { self.transfers = transfers }
 
-    /// False if two files would serve the same keys, or none would, or if a receiver would refuse its source's next attempts.
+    /// Whether the files agree on who owns each key. False if two files or no file would serve some keys, or if a receiving shard would
+    /// refuse its source's next attempt to send them.
     package var areConsistent: Bool {
         transfers.allSatisfy { id, own in
             guard own.all.allSatisfy({ isConsistent(merge: $0, of: id) && isConsistent(withRemovedShard: $0) }) else { return false }
@@ -20,8 +21,8 @@ package struct CopiedKeyTransfers {
         }
     }
 
-    /// Whether exactly one file serves the keys of a transfer whose other shard has no file. True for any other transfer. Such a shard may
-    /// have been added, passed keys on and been removed between two copies.
+    /// Whether exactly one file serves the keys of `own`, if the transfer's other shard has no file. True for any other transfer. That
+    /// shard may have been added, used and removed while the files were being copied.
     private func isConsistent(withRemovedShard own: KeyTransfer) -> Bool {
         switch own.link {
         case .first: return true
@@ -31,7 +32,7 @@ package struct CopiedKeyTransfers {
         }
     }
 
-    /// Checks that both sides of a merge agree. True for any other transfer, and if the other shard was removed.
+    /// Whether both shards of a merge agree on its progress. True if `own` is not a merge, or if the other shard was removed.
     private func isConsistent(merge own: KeyTransfer, of id: ShardID) -> Bool {
         switch own.link {
         case .mergeInto(let target):

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Notices when a process on this machine lists a directory, which every copy does first
+/// Detects when a process on this machine lists a directory, which is the first thing that any copying tool does
 /// (docs/internals/backups.md, "Copies of its directory").
 final class DirectoryListingWatcher {
     private let descriptor: Int32
@@ -22,7 +22,7 @@ final class DirectoryListingWatcher {
             var index = 0
             while index < byteCount / 4 {
                 let nameBytes = Int(words[index + 3])
-                // Events for file reads have a name. A queue overflow has none, and counts too, since it may hide a listing.
+                // Count the events without a name, as file reads have one. That includes queue overflows, which may hide a listing.
                 if nameBytes == 0 { listingCount += 1 }
                 index += 4 + nameBytes / 4
             }

@@ -12,7 +12,7 @@ import Foundation
 package struct GenerationManifest: Codable, Hashable, Sendable {
     package struct Shard: Codable, Hashable, Sendable {
         package var name: String
-        /// The genesis of the shard's group (`StatusDocument.Shard.genesis`).
+        /// The ID that distinguishes this shard's group from a restored or recreated one (`StatusDocument.Shard.genesis`).
         var genesis: String?
         /// The last slot in `NAME.sqlite`. It is 0, and there is no such file, for a shard that started during this generation.
         package var slot: UInt64 = 0
@@ -30,19 +30,19 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
 
     package var cluster: String
     var version: String
-    /// The generation reaches every instant between these two, in milliseconds since 1970.
+    /// The generation can restore any time from `since` to `until`, in milliseconds since 1970.
     package var since: UInt64 = 0
     package var until: UInt64 = 0
     package var shards: [Shard] = []
     /// The removed shards whose writes the backup has in full.
     var removed: [String] = []
-    /// The round's number. Nil in a generation of release 0.3.0, whose logs are SQLite files, and whose rounds each replace `follow.json`.
+    /// The number of the backup round. Nil for release 0.3.0, which kept logs in SQLite files and replaced `follow.json` in each round.
     var round: UInt64?
-    /// The text of `cluster.yaml`. In a copy of the directory that file may be older, and lack a split or a merge.
+    /// The text of `cluster.yaml`. It is repeated here, since a copied directory may have an older file that lacks a split or a merge.
     var clusterFile: String?
     /// The version of `users.json`. Nil if the users are unknown.
     var usersVersion: Int?
-    /// True if the cluster continued from older files, and so lacks the last writes of this generation.
+    /// Whether the cluster restarted from older files, and so lacks the last writes of this generation.
     var isAbandoned: Bool?
 
     var ends: [String: UInt64] { Dictionary(shards.map { ($0.name, $0.end) }) { $1 } }
@@ -59,7 +59,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
         }
     }
 
-    /// False if the point lies outside this generation, whatever its files contain.
+    /// Whether the restore point may lie within this generation, judging by the manifest alone.
     func mayReach(_ point: RestorePoint) -> Bool {
         switch point {
         case .end: true
@@ -68,7 +68,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
         }
     }
 
-    /// The paths of the generations in a follower's directory, including unfinished ones.
+    /// The paths of the generations in a continuous backup's directory, including unfinished ones.
     static func generations(in directory: String) -> [String] {
         ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).filter(isGeneration).sorted().map { "\(directory)/\($0)" }
     }
@@ -99,17 +99,17 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
         return nil
     }
 
-    /// Whether this is a later state of the same groups as `former`. A cluster that was restored, or restarted empty, has different groups.
+    /// Whether this manifest describes a later state of the same cluster as `former`. False if that was restored, or restarted empty.
     func continues(_ former: GenerationManifest) -> Bool {
         let begun = former.shards.filter { $0.genesis != nil }
         let kept = begun.filter { !removed.contains($0.name) }
-        // A new cluster's file may name the same removed shards, so at least one group must be in both.
+        // Require at least one shard with the same genesis in both, since a new cluster's file may list the same shards as removed.
         return former.isAbandoned != true && begun.contains { old in shards.contains { $0.genesis == old.genesis } }
             && kept.allSatisfy { old in shards.contains { $0.name == old.name && $0.genesis == old.genesis && $0.end >= old.end } }
     }
 
-    /// The finished generations in a follower's directory, oldest first. The manifest of `running` is taken from memory, since that
-    /// follower would mistake a listing of its directory for the start of a copy.
+    /// Returns the finished generations in a continuous backup's directory, oldest first. The manifest of `running` is taken from memory,
+    /// since the running backup would mistake a listing of its directory for the start of a copy.
     package static func all(in directory: String, running: LogFollower? = nil) throws(ExitFailure) -> [(
         directory: String, manifest: GenerationManifest
     )] {
@@ -125,8 +125,8 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
         return sortedOldestFirst(all)
     }
 
-    /// Like `all(in:running:)`, but for a reader. An interrupted copy may have a generation's rounds, but a missing or partial
-    /// `follow.json`.
+    /// Like `all(in:running:)`, but tolerates an interrupted copy of the directory, in which a generation may have its round files while
+    /// its `follow.json` is missing or truncated.
     package static func all(inCopy directory: String) throws -> [(directory: String, manifest: GenerationManifest)] {
         var all: [(directory: String, manifest: GenerationManifest)] = []
         let named = generations(in: directory)
@@ -141,7 +141,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
                     all.append((path, manifest))
                 }
             } catch  where !FileLookup.mayExist(path) {
-                // The follower deleted the generation meanwhile.
+                // The running backup deleted this generation meanwhile, so skip it.
             }
         }
         return sortedOldestFirst(all)
@@ -162,7 +162,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
     private static func sortedOldestFirst(_ all: [(directory: String, manifest: GenerationManifest)]) -> [(
         directory: String, manifest: GenerationManifest
     )] {
-        // A generation that started while the clocks were ahead sorts too late by time. So order by slots, unless the nodes reused them.
+        // Sorting by time misplaces a generation that started while the clocks were ahead. So order by slots, unless the nodes reused them.
         all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
             let first = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
             ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
@@ -189,7 +189,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
         return manifest
     }
 
-    /// Whether `other` continues this generation, from newer snapshots.
+    /// Whether `other` is a later generation of the same cluster, which starts from newer snapshots.
     private func begins(before other: GenerationManifest) -> Bool {
         let slots: [(own: UInt64, other: UInt64)] = shards.filter { $0.genesis != nil }.compactMap { own in
             other.shards.first { $0.name == own.name && $0.genesis == own.genesis }.map { (own.slot, $0.slot) }

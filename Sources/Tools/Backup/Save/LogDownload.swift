@@ -16,9 +16,8 @@ final class LogDownload {
     let shard: String
     let log: BackupLog
     private let source: any BackupSource
-    /// The nodes with a replica. The first is asked first, and keeps its log for this backup.
+    /// The nodes that have a replica of the shard, in the order in which they are asked. The first retains its log for this backup.
     private var nodes: [String]
-    /// The reason for each node's last failure.
     private var failureReasons: [String: String] = [:]
 
     init(_ shard: String, into log: BackupLog, from nodes: [String], _ source: any BackupSource) {
@@ -90,7 +89,8 @@ final class LogDownload {
         return true
     }
 
-    /// Fetches what `node` has, and returns false if it fails. A busy log keeps growing, so the first page sets how far to read.
+    /// Fetches the entries that `node` has now, and returns false on failure. It stops at the log end that the first reply reports, since a
+    /// busy log keeps growing.
     private func fetchAvailable(from node: String, through end: Slot = Slot(.max)) throws -> Bool {
         var goal = end
         repeat {

@@ -6,7 +6,7 @@ package import DecreeSharding
 package import DecreeStatus
 package import DecreeStorage
 
-/// Maintains one generation of a continuous backup: it copies the snapshots, and then extends their logs in rounds
+/// Maintains one generation of a continuous backup: it copies a snapshot of each shard, and then repeatedly fetches the new log entries
 /// (docs/internals/backups.md, "Going back").
 package final class LogFollower {
     package enum Progress: Hashable, Sendable {
@@ -22,10 +22,10 @@ package final class LogFollower {
     package typealias ClusterDescriptionProvider = (ClusterStatus, _ followed: [String]) throws -> ClusterDescription?
 
     package let directory: String
-    /// The manifest as of the last round. It is on disk once `since` is set.
+    /// The manifest as of the last round of fetching. It is not written to disk until its `since` is set.
     package private(set) var manifest: GenerationManifest
     package private(set) var status: ClusterStatus
-    /// Adds to a round's manifest what no shard's log holds: the cluster file and the users. Returns why it can't yet, or nil.
+    /// Adds the cluster file and the users, which no shard's log has, to a round's manifest. Returns the reason if they are unavailable.
     var completeManifest: (inout GenerationManifest, ClusterStatus) throws -> String? = { _, _ in nil }
     /// The manifest on disk.
     package private(set) var writtenManifest: GenerationManifest?
@@ -37,9 +37,9 @@ package final class LogFollower {
     private let copyCount: () -> Int
     private var rounds: RoundFiles
     private var logs: [String: LogDownload] = [:]
-    /// The logs of removed shards. They stay open, since reopening one would list the directory, which looks like the start of a copy.
+    /// The logs of removed shards. They stay open, since reopening one lists the directory, as a tool that copies the backup would.
     private var removedShardLogs: [String: BackupLog] = [:]
-    /// For each shard, the source's `connectionCount` when the nodes' log last matched this generation's.
+    /// For each shard, the source's `connectionCount` when the nodes' log was last verified to match the backed-up log.
     private var connectionCountAtLastMatch: [String: Int] = [:]
 
     /// Continues `manifest`, or starts a generation in an empty directory. `copyCount` increases when a copy of the directory starts.
@@ -60,7 +60,7 @@ package final class LogFollower {
         for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
     }
 
-    /// The size of the logs that still grow.
+    /// The total size of the logs that are still being fetched.
     var logByteCount: UInt64 { logs.values.reduce(0) { $0 + ((try? $1.log.segmentByteCount()) ?? 0) } }
 
     /// Downloads each shard's snapshot. Call this before a new generation's first round. It calls `meanwhile` about once a second.
@@ -98,7 +98,7 @@ package final class LogFollower {
         }
     }
 
-    /// Follows a shard from its first slot, without a snapshot.
+    /// Starts to back up a new shard's log from its first slot, without a snapshot.
     private func add(_ name: String) {
         manifest.shards.append(GenerationManifest.Shard(name: name))
         follow(GenerationManifest.Shard(name: name), at: nil)
@@ -131,8 +131,8 @@ package final class LogFollower {
             from: hosts.filter { $0 == node } + hosts.filter { $0 != node }, source)
     }
 
-    /// Runs one round. Fetched entries count only once a later status shows that they come from the same groups, and that no unknown shard
-    /// has started.
+    /// Fetches the new entries of all shards once. They are recorded only after a later status shows that they come from the same cluster,
+    /// and that no unknown shard has started.
     package func round() throws -> Progress {
         let began = source.wallMilliseconds
         var progress: Progress = .current
@@ -186,8 +186,8 @@ package final class LogFollower {
         return progress
     }
 
-    /// Whether the cluster lost the last entry that this generation has: nodes that run from older files choose different entries for the
-    /// same slots. Nil if that is unknown, and new entries must not count until it is known.
+    /// Whether the cluster has lost the last entry that was backed up for `shard`, as happens if its nodes restart from older files. Nil if
+    /// that is unknown, in which case new entries must not be recorded yet.
     private func hasLostLastEntry(of shard: GenerationManifest.Shard) throws -> Bool? {
         if status.hasLost(slot: shard.end, of: shard.name) { return true }
         let end = Slot(shard.end)
@@ -240,7 +240,7 @@ package final class LogFollower {
             "no node has slot \(download.log.lastSlot.next) of \(download.shard) any more; a larger log-slots allows longer pauses")
     }
 
-    /// Records the cluster's removed shards. Stops at one that may have had writes that this generation lacks, and returns its name.
+    /// Records the cluster's removed shards in the manifest. If the backup may lack writes of one, stops and returns that shard's name.
     private func recordRemovedShards(of cluster: ClusterDescription) throws -> String? {
         for shard in cluster.removedShards where !manifest.removed.contains(shard.name) {
             var isEmptied = shard.isSplitCancelled

@@ -13,11 +13,11 @@ package final class LogTails {
     private let directory: String
     private var downloads: [String: LogDownload] = [:]
     private var lastFetchAt: Int64
-    /// Why a shard of the cluster has no tail, by shard name.
+    /// For each shard whose newer log entries can't be fetched from the cluster, the reason.
     package private(set) var problems: [String: String] = [:]
     package let title: String
 
-    /// `stretches` has the last stretch of each shard. The tails' files are created in `directory`.
+    /// `stretches` has the newest stored log of each shard. The entries after them are downloaded into files in `directory`.
     package init(after stretches: [LogStretch], from access: NodeAccess, in directory: String) throws {
         source = ConnectedNodes(access)
         status = try source.status()
@@ -40,7 +40,7 @@ package final class LogTails {
         let log = BackupLog(path: "\(directory)/\(shard).tail", after: last, environment: .onRealFileSystem())
         let download = LogDownload(shard, into: log, from: status.hosts(of: shard), source)
         downloads[shard] = download
-        // A cluster that was restored, or runs from older files, has different entries at the same slots.
+        // Check that the cluster continues this log. After a restore, or a restart from older files, the same slots have other entries.
         var isSame = stretch.genesis.map { genesis in status.geneses(of: shard).allSatisfy { $0 == genesis } } ?? true
         if isSame, last > .none {
             if let chosen = try download.chosenEntry(at: last) {
@@ -60,7 +60,7 @@ package final class LogTails {
         problems[shard] = problem
     }
 
-    /// Fetches all entries that were chosen before the call. Drops the shard's tail if the nodes have compacted some of them.
+    /// Fetches all of the shard's entries that were chosen before the call. Gives up on the shard if the nodes have compacted any of them.
     package func catchUp(_ shard: String) throws {
         guard let download = downloads[shard] else { return }
         guard let last = try download.endSlot(askingFirst: nil, retries: true) else {

@@ -95,7 +95,7 @@ struct OfferedSnapshot {
             guard failure.code == .busy, source.milliseconds < progressedAt + 1_000 * Int64(Self.readTimeoutSeconds) else {
                 throw ExitFailure.unavailable("\(failure)")
             }
-            // All backups of a shard share the replica's limit, so back off to leave more for the others.
+            // All backups of a shard share the replica's limit on pending reads, so send fewer at a time to leave some for the others.
             inFlightMax = max(1, inFlightMax / 2)
             try source.pause()
             try meanwhile()

@@ -6,7 +6,7 @@ package struct RequestPipeline {
     private var sentCount: Int = 0
     private var answeredCount: Int = 0
 
-    /// `words` returns what follows `DECREE` in a request.
+    /// Creates a pipeline of `count` requests. `words` returns a request's arguments, without the leading `DECREE`.
     init(count: Int, inFlightMax: Int, words: @escaping (_ index: Int) -> [String]) {
         self.count = count
         self.inFlightMax = inFlightMax

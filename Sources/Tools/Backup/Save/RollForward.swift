@@ -4,8 +4,8 @@ import DecreeSQLite
 package import DecreeShardState
 package import DecreeStorage
 
-/// Brings the snapshots of several shards to one cut of their logs, and decides the transactions that are prepared there. It contacts no
-/// node.
+/// Applies the logs of several shards to their snapshots up to a consistent cut, and commits or aborts the transactions that are still
+/// prepared there. It contacts no node.
 package struct RollForward {
     package struct Shard {
         package let name: String
@@ -13,7 +13,7 @@ package struct RollForward {
         let log: BackupLog
         /// The last slot in the table. The log may begin earlier.
         let start: Slot
-        /// The latest possible cut. It lies between `start` and the last slot of `log`.
+        /// The last slot up to which the log may be applied. It lies between `start` and the last slot of `log`.
         let end: Slot
 
         package init(name: String, table: BackupTable, log: BackupLog, start: Slot? = nil, end: Slot) {
@@ -24,7 +24,7 @@ package struct RollForward {
 
     package let cut: BackupCut
     private let shards: [Shard]
-    /// The commits that the snapshots remember. Saved here, since the tables forget them as they roll forward.
+    /// The commits that are recorded in the snapshots. They are saved here, since applying the logs removes those records.
     private let snapshotCommits: [LoggedCommit]
 
     /// Finds the cut, and changes no file.
@@ -46,8 +46,8 @@ package struct RollForward {
         return all
     }
 
-    /// Moves the shards' ends later, so that the cut keeps everything before the command in the shards that have a part of it. The other
-    /// shards' ends come from timestamps, and may be too early for that.
+    /// Returns `shards` with later end slots where needed, so that the shards that the command involves keep everything before it. The
+    /// other shards' ends come from timestamps, and may be too early to complete those transactions.
     static func extending(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveDependency]) throws -> [Shard] {
         let snapshotCommits = try commitsInSnapshots(of: shards)
         let needed: [String: UInt64] = try BackupCut.slotsNeeded(by: boundary.slotsBeforeCommand.mapValues(\.rawValue), moves: moves) {
@@ -67,15 +67,15 @@ package struct RollForward {
         return isFound
     }
 
-    /// Applies the logs up to the cut, and settles unfinished writes. Returns the entries added to each table after its cut. `atCut` is
-    /// called before those are added, with the transactions that they commit.
+    /// Applies the logs up to the cut, and then adds entries that settle the unfinished writes. Returns those entries by shard name. Before
+    /// they are added, `atCut` is called with the transactions that they will commit.
     package func run(atCut: (Set<TransactionID>) throws -> Void = { _ in }) throws -> [String: [SlottedEntry]] {
         var parts: [String: [OpenTransaction]] = [:]
         for shard in shards {
             try shard.table.rollForward(shard.log, through: Slot(cut.slots[shard.name] ?? 0))
             parts[shard.name] = try shard.table.openTransactions()
         }
-        // Decide everything before applying anything. Applying a decision lets waiting prepares through, which must not count as votes.
+        // Decide all transactions before applying any decision. Applying one unblocks waiting prepares, which must not count as votes.
         let commits = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, snapshotCommits, $0) }
         try atCut(Set(commits.keys))
         var added: [String: [SlottedEntry]] = [:]
@@ -83,7 +83,7 @@ package struct RollForward {
         return added
     }
 
-    /// Calls `body` for each commit. A `commit` entry counts even if its session discards it: it is only sent once all have prepared.
+    /// Calls `body` for each commit. Even a `commit` entry that its session discards counts, since it proves that all shards prepared.
     private static func forEachCommit(of shards: [Shard], _ snapshotCommits: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
         snapshotCommits.forEach(body)
         for shard in shards {

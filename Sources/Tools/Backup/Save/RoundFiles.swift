@@ -3,10 +3,10 @@ import DecreeSQLite
 import DecreeStorage
 import Foundation
 
-/// A generation's `rounds.NUMBER.jsonl` files. Each has one line per round, starting at that number.
+/// A backup generation's `rounds.NUMBER.jsonl` files. Each has one line for each round of fetching logs, starting at round NUMBER.
 ///
-/// A line is a full `GenerationManifest`, or a `Delta` from the previous line. Each file starts with a full one, since a copy may lack any other
-/// file.
+/// A line is a full `GenerationManifest`, or a `Delta` from the previous line. Each file starts with a full manifest, since a copy of the
+/// directory may lack the earlier files.
 struct RoundFiles {
     private struct Delta: Codable {
         let until: UInt64
@@ -42,7 +42,7 @@ struct RoundFiles {
         self.fileSystem = fileSystem
     }
 
-    /// Appends a round, durably. Starts a new file if `copyCount` has changed.
+    /// Appends and syncs one round's manifest. Starts a new file if `copyCount` has changed, since the directory is then being copied.
     mutating func append(_ manifest: GenerationManifest, number: UInt64, copyCount: () -> Int) throws {
         // The names of new segments must be durable before a round refers to them.
         try fileSystem.syncDirectory(directory)
@@ -65,7 +65,7 @@ struct RoundFiles {
         return nil
     }
 
-    /// The damaged files that may have contained a round after `round`.
+    /// Returns the paths of the damaged files that may have recorded a backup round later than `round`.
     func damagedPaths(after round: UInt64 = 0) throws -> [String] {
         let all = try firstNumbers()
         return try all.dropFirst(all.lastIndex { $0 <= round } ?? 0).filter { try read($0).isDamaged }.map(path)

@@ -7,7 +7,7 @@ import DecreeStatus
 /// `cluster.yaml` in a backup: the cluster file without its comments and its users, whose passwords anyone who reads the backup would get.
 package enum SavedClusterFile {
     package static let name: String = "cluster.yaml"
-    /// The file that is referenced in place of inline users, so that a restored node does not start without users.
+    /// The ACL file that the saved cluster file names instead of its inline users, so that a restored node does not start without users.
     private static let usersFile: String = "users.acl"
 
     /// Fetches the cluster file. Among the nodes whose file has the shards of `status`, the one with the newest map wins.

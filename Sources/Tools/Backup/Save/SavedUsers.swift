@@ -7,8 +7,8 @@ import DecreeStatus
 import DecreeStorage
 import Foundation
 
-/// The changes made with `ACL SETUSER` and `ACL DELUSER`, as a backup carries them from one cluster's map to another's. They include
-/// password hashes, so only the owner may read the file.
+/// The changes made with `ACL SETUSER` and `ACL DELUSER`, as saved in a backup. They include password hashes, so only the owner may read
+/// the file.
 package struct SavedUsers {
     private var changes = ACLUserChanges()
 
@@ -38,7 +38,8 @@ package struct SavedUsers {
         try self.init(in: directory, named: Self.name(ofVersion: Self.newestVersion(inGeneration: directory) ?? 0))
     }
 
-    /// The users' file name in a generation. Each version has its own, because rclone deletes its copy of a file replaced mid-upload.
+    /// The name of the users' file in a generation. Each version gets a new name, since rclone deletes its copy of a file that is replaced
+    /// during the upload.
     package static func name(ofVersion version: Int) -> String { "users.\(version).json" }
 
     static func newestVersion(inGeneration directory: String) -> Int? {
@@ -86,7 +87,7 @@ package struct SavedUsers {
         if let text = try StoredACLUsers.json(inClusterMapTable: path) { try adoptIfNewer(text, from: path) }
     }
 
-    /// Adopts any newer users in these entries of the map's log.
+    /// Takes the users from these entries of the map's log, if they are newer than the current ones.
     mutating func adoptIfNewer(_ entries: [SlottedEntry]) {
         for text in StoredACLUsers.jsonWriteAttempts(in: entries) {
             if let next = try? JSONDecoder().decode(ACLUserChanges.self, from: Data(text.utf8)) { adoptIfNewer(next) }

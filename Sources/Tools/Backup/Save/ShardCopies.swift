@@ -31,8 +31,8 @@ package final class ShardCopies {
     private var logs: [String: LogDownload] = [:]
     private var lastFetchAt: Int64
 
-    /// `status` is from the start of the backup. The node at `endpoint` is asked first. Each shard's file is created at its `path`,
-    /// unsynced.
+    /// `status` is the cluster's status at the start of the backup. The node at `endpoint` is asked first. `path` gives each shard's file
+    /// name. The files are not synced.
     package init(
         _ source: any BackupSource, _ status: ClusterStatus, endpoint: String, environment: StorageEnvironment,
         path: @escaping (_ shard: String) -> String
@@ -53,11 +53,11 @@ package final class ShardCopies {
             let moved = needsLeaders ? try status.endedKeyMoves() : nil
             var copies = try copySnapshots()
             let ends = try fetchLogs(needsLeaders: needsLeaders)
-            // Get the status before the slow roll-forward, since a later change can't be in the files.
+            // Get the status now, before the slow roll-forward. A split or a merge after this moment can't affect the copied files.
             let last = try source.status()
             try requireNoKeyMoves(last, movedBefore: moved)
             try rollForward(&copies, ends, needsWhole: needsLeaders)
-            // Only leaders report splits, and a shard may have no leader right now. So the files are checked too.
+            // Check the files for splits and merges too, since only leaders report them, and a shard may have no leader right now.
             var transfers: [ShardID: KeyTransfers] = [:]
             for name in status.shardNames { transfers[ShardID(name: name)] = try table(name).keyTransfers() }
             if !CopiedKeyTransfers(transfers).areConsistent { try checkLostKeysExplainMismatch(last, needsLeaders: needsLeaders) }
@@ -110,8 +110,8 @@ package final class ShardCopies {
         lastFetchAt = source.milliseconds
     }
 
-    /// Fetches each shard's log up to its current end. All snapshots exist by now, so the ends are past anything that a snapshot knows of
-    /// another shard.
+    /// Fetches each shard's log up to its current end. All snapshots have been taken by now, so each log includes every entry that another
+    /// shard's snapshot depends on.
     private func fetchLogs(needsLeaders: Bool) throws -> [RollForward.Shard] {
         let ends: [Slot?] = try downloads.map { download in
             try fetchNewEntries()
@@ -138,7 +138,7 @@ package final class ShardCopies {
     // MARK: Finishing
 
     private func requireNoKeyMoves(_ last: ClusterStatus, movedBefore moved: Set<String>?) throws(ExitFailure) {
-        // A shard that was added and removed meanwhile shows only in the ranges of the others.
+        // Compare key ranges too: a shard that was added and removed meanwhile leaves a trace only in the other shards' ranges.
         let hasNewRange: Bool = !Set(last.shardsOfNewestMap.map { [$0.name, $0.keys] }).isSubset(
             of: status.shardsOfNewestMap.map { [$0.name, $0.keys] })
         if let moved, try !last.endedKeyMoves().isSubset(of: moved) {
@@ -147,7 +147,7 @@ package final class ShardCopies {
         guard !hasNewRange else { throw ClusterStatus.keysMovingFailure }
     }
 
-    /// Throws unless the files are inconsistent only because the cluster has lost keys, which always makes them so.
+    /// Handles files whose key ranges are inconsistent. Throws unless the cause is that the cluster itself has lost some keys.
     private func checkLostKeysExplainMismatch(_ last: ClusterStatus, needsLeaders: Bool) throws(ExitFailure) {
         guard let keys = status.unservedKeysMessage, keys == last.unservedKeysMessage, try status.endedKeyMoves() == last.endedKeyMoves()
         else {

@@ -13,10 +13,8 @@ final class SnapshotDownload {
     private let source: any BackupSource
     private let fileSystem: any StorageFileSystem
     private let onCopyStart: (OfferedSnapshot) -> Void
-    /// The nodes that are yet to be asked.
     private var untriedNodes: ArraySlice<String>
     private var requeuedNodes: Set<String> = []
-    /// Why the nodes tried so far failed.
     private var failureReasons: [String]
 
     /// A downloaded file whose check has started.

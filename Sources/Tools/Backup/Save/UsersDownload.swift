@@ -8,8 +8,8 @@ import DecreeStatus
 import DecreeStorage
 import Foundation
 
-/// Fetches the users from the map's group in the same way as a shard: a snapshot, and then its log. So it needs no majority, and no extra
-/// permissions.
+/// Downloads the ACL users from the map's replicas, in the same way as a shard is backed up: a snapshot, and then the log. So it needs no
+/// majority, and no extra permissions.
 struct UsersDownload {
     /// The users fetched so far. Nil until the map has been read once.
     private(set) var users: SavedUsers?
@@ -18,7 +18,7 @@ struct UsersDownload {
     private let scratchPath: String
 
     private static let map: String = ClusterDescription.mapName
-    /// How often to try for a recent snapshot, since a replica's table may briefly lag behind its status.
+    /// The most attempts to get an up-to-date snapshot, since a replica's table may briefly lag behind its status.
     private static let attemptsMax: Int = 5
 
     init(_ source: any BackupSource, scratchPath: String) {

@@ -40,7 +40,8 @@ package enum ScratchDirectory {
         return try with(in: parent) { try body(try TarReader.unpack(stream, into: $0, salvages: salvages)) }
     }
 
-    /// Prefers `/var/tmp`, since `/tmp` is often in memory. With a read-only root, the working directory may be the only writable volume.
+    /// The parent of scratch directories. `/var/tmp` is preferred, since `/tmp` is often in memory. With a read-only root file system, the
+    /// working directory may be the only writable place.
     private static var defaultParent: String {
         if let named = ProcessInfo.processInfo.environment["TMPDIR"], !named.isEmpty { return named }
         return ["/var/tmp", "/tmp", "."].first { access($0, W_OK | X_OK) == 0 } ?? "/tmp"

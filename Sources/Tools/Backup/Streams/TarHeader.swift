@@ -30,7 +30,7 @@ package struct TarHeader: Hashable, Sendable {
     /// The member's type. Nil for an unsupported one, such as a link or a device.
     package let kind: Kind?
 
-    /// `name` must have at most 100 bytes.
+    /// Creates the header of a regular file. `name` must have at most 100 bytes.
     package init(file name: String, byteCount: UInt64) {
         self.name = name
         self.byteCount = byteCount

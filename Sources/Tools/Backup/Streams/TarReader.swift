@@ -92,7 +92,7 @@ package struct TarReader {
         }
     }
 
-    /// A pax record is `LENGTH NAME=VALUE\n`. The value of an extended attribute may contain any bytes.
+    /// Parses pax extended headers, each of the form `LENGTH NAME=VALUE\n`. The value of an extended attribute may contain any bytes.
     private mutating func parsePaxRecords(_ bytes: ArraySlice<UInt8>) throws(ExitFailure) {
         var rest = bytes
         while rest.first ?? 0 != 0 {

@@ -86,7 +86,7 @@ package struct Comparison: ParsableArguments {
         throws
     {
         let clusters = try filledClusters(for: workloads, drivers, on: testbed)
-        // The systems share a device, so one system's deferred writes would be charged to the next system's load.
+        // If the systems share a disk, one system's deferred writes would be counted against the next system's load.
         let sharesDevice = clusters.count > 1 && clusters[0].device != nil
         if sharesDevice { for cluster in clusters { cluster.waitForDeferredWrites() } }
         for round in 1...rounds {
@@ -118,7 +118,7 @@ package struct Comparison: ParsableArguments {
         for (cluster, fill) in zip(clusters, fills) {
             try cluster.wait("the fill", seconds: 86_400) { fill.isOver }
             _ = try fill.result()
-            // A fill does not wait for replicas. Their backlog would delay the first measured writes.
+            // Let the replicas catch up, since preloading does not wait for them. Their backlog would delay the first measured writes.
             for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
         }
         return clusters
@@ -131,7 +131,7 @@ package struct Comparison: ParsableArguments {
         fill.checksReplies = true
         // A system that is short of memory may stall its writers for a long time.
         fill.timeout = 120
-        // Across shards, an MSET would be a transaction.
+        // Preload with MSET only if there is one shard. Across shards, each MSET would be a cross-shard transaction.
         if fill.wireProtocol == .redis, dataset.fill == nil, dataset.shards == 1, prefixes.count == 1 {
             fill.keysPerWrite = max(1, min(100, 65_536 / max(1, dataset.valueSize)))
             fill.pipeline = 1

@@ -1,6 +1,6 @@
 /// A load that a comparison runs against each system, and the data that it needs.
 package struct Workload: Sendable {
-    /// What the servers hold before the measurement. Workloads with equal data share their servers.
+    /// The data that the servers are preloaded with. Workloads with equal data share their servers.
     package struct Dataset: Hashable, Sendable {
         var keys: Int
         var valueSize: Int = 256
@@ -22,7 +22,7 @@ package struct Workload: Sendable {
 
     var hasValues: Bool { dataset.fill?.words.contains(.value) ?? true }
 
-    /// etcd's gateway has only single puts and gets, and would take too long to fill a large table.
+    /// Whether the workload can run on this protocol. etcd's gateway has only single puts and gets, and loads a large table too slowly.
     func runs(on wireProtocol: LoadSettings.WireProtocol) -> Bool {
         wireProtocol == .redis || (command == nil && batch == nil && !name.hasPrefix("large"))
     }
@@ -102,7 +102,7 @@ extension Workload {
     private static let ranking: CommandTemplate.Word = .sharedKey(":ranking")
     private static let fields: [CommandTemplate.Word] = (0..<10).flatMap { [.text(Array("field\($0)".utf8)), .value] }
 
-    // If a fill retries a write that had succeeded, the write adds nothing and the reply is 0.
+    // Accept a reply of 0, which preloading gets when it retries a write that had already succeeded.
     private static let hashes = Dataset(
         keys: 20_000, valueSize: 32, fill: CommandTemplate(["HSET", .key("")] + fields, reply: .integer(atLeast: 0)))
     private static let sortedSet = Dataset(

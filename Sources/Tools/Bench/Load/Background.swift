@@ -17,11 +17,11 @@ package final class LoadControl: Sendable {
     package var completedCount: Int { completed.load(ordering: .relaxed) }
     func record(completed count: Int) { completed.store(count, ordering: .relaxed) }
 
-    /// Gives each further write of a checked load a new key, since an overwrite would hide the loss of an earlier write.
+    /// Makes a load with `isChecked` use a new key for each further write, since an overwrite would hide the loss of an earlier write.
     func preserveKeys() { preserveKeysFlag.store(true, ordering: .relaxed) }
     var preservesKeys: Bool { preserveKeysFlag.load(ordering: .relaxed) }
 
-    /// A closed loop pauses once this many operations have succeeded, until the limit is raised.
+    /// The number of successful operations at which a closed-loop load pauses, until this limit is raised.
     var completedMax: Int {
         get { limit.load(ordering: .relaxed) }
         set { limit.store(newValue, ordering: .relaxed) }
@@ -41,7 +41,6 @@ package final class Background<Value: Sendable>: Sendable {
     private let outcome = Mutex<Result<Value, any Error>>(.failure(BenchFailure("a thread ended without a result")))
     private let running = DispatchGroup()
 
-    /// Runs the work on a new thread.
     package convenience init(_ work: @escaping @Sendable (LoadControl) throws -> Value) {
         self.init(on: { Thread.detachNewThread($0) }, work)
     }

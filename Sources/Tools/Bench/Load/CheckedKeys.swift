@@ -1,9 +1,9 @@
 package import DecreeRandomness
 
-/// The range of values that each key of a checked load may hold: from its last acknowledged write to its last attempted write.
+/// Tracks which values each key may hold, to detect lost writes: any from its last acknowledged write to its last attempted write.
 ///
-/// After a write with an unknown outcome, the client replaces the key with a new one. Either outcome of that write stays within the old
-/// key's bounds.
+/// After a write with an unknown outcome, the client switches to a new key. The old key then stays within its bounds, whether or not that
+/// write takes effect.
 package struct CheckedKeys: Sendable {
     package struct Bounds: Hashable, Sendable {
         package var acknowledged: Int

@@ -1,6 +1,6 @@
 import DecreeRandomness
 
-/// The values of a checked load: `NUMBER:KEY:`, and a filler derived from both. A check can thus verify every byte without storing any.
+/// Generates verifiable values: `NUMBER:KEY:`, and a filler derived from both. A check can thus verify every byte without storing any.
 package struct CheckedValues {
     private static let fillerOffsetCount = 4093
 

@@ -6,7 +6,6 @@ package enum Clock {
 
     package static func now() -> UInt64 { read(CLOCK_MONOTONIC) }
 
-    /// The CPU time that this thread has used.
     static func threadCPU() -> UInt64 { read(CLOCK_THREAD_CPUTIME_ID) }
 
     package static func nanoseconds(_ seconds: Double) -> UInt64 { UInt64(seconds * Double(second)) }

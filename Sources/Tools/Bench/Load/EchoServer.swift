@@ -20,7 +20,7 @@ package final class EchoServer {
 
     package let port: Int
 
-    /// Port 0 selects any free port.
+    /// Listens on `port`, or with 0 on any free port.
     package init(port: Int, answer: @escaping Answer = { _ in EchoServer.ok }) throws(BenchFailure) {
         self.answer = answer
         poller = try Poller()

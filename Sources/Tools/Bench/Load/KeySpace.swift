@@ -33,7 +33,6 @@ package struct KeySpace: Sendable {
     }
 
     package let size: Int
-    /// The number of keys with each prefix.
     package let countPerPrefix: Int
     private let prefixes: [[UInt8]]
     /// The index of each prefix, repeated according to its weight.
@@ -67,7 +66,7 @@ package struct KeySpace: Sendable {
     }
 
     func write(_ key: Int, into bytes: UnsafeMutableBufferPointer<UInt8>) {
-        // Keys beyond `count` have the first prefix. Checked clients use them to replace keys with an unknown outcome.
+        // Extra keys beyond `count` get the first prefix. A client switches to one of them after a write with an unknown outcome.
         let isExtra = key >= count
         let prefix = prefixes[isExtra ? 0 : key / countPerPrefix]
         for (offset, byte) in prefix.enumerated() { bytes[offset] = byte }

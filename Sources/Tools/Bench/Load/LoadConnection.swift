@@ -3,7 +3,6 @@ import Glibc
 
 /// One client: a socket, the bytes to send, and the operations that wait for replies.
 final class LoadConnection {
-    /// An operation that waits for its replies.
     struct PendingOperation {
         /// When the operation was due, and when it was really sent.
         var dueAt: UInt64
@@ -39,12 +38,10 @@ final class LoadConnection {
     /// The number of pending operations that have received their own reply, and wait for the end of their batch.
     var answeredCount: Int = 0
     private let pipeline: Int
-    /// Outstanding replies to the greeting. They arrive before all others.
+    /// The number of outstanding replies to the commands sent on connecting. These replies arrive before all others.
     var greetingRepliesLeft = 0
     var awaitsWritable = false
-    /// Whether the connection is in the list of those with new operations to flush.
     var needsFlush = false
-    /// Whether the connection is in the queue of those that pause after an error.
     var isPaused = false
     /// Whether the connection is in the queue of those that could take another operation.
     var isIdle = false

@@ -80,11 +80,11 @@ extension LoadLoop {
         if let failure = pending.failure {
             source.recordFailure(operation.key, of: connection.index, isIndefinite: failure.isIndefinite)
             recorder.recordFailure(failure.code, at: now)
-            // A fill retries failed writes, so it would never end if the server did not support the command.
+            // Preloading retries failed writes, so fail now if the server does not support the command. It would otherwise never end.
             if settings.isFill, settings.command != nil, failure.code == "ERR" || failure == .wrongReply {
                 self.failure = BenchFailure("\(settings.endpoints[connection.endpoint]) refuses the fill: \(failure.code)")
             }
-            // An open loop continues at its rate after an error.
+            // Pause only in a closed loop. An open loop keeps its rate after an error.
             if schedule == nil { pause(connection, now) }
         } else if operation.kind == .readModifyWrite, operation.request == .get {
             // Now send the write of the read-modify-write. Its latency counts from when the read was due.

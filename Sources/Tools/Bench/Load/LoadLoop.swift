@@ -18,7 +18,7 @@ package final class LoadLoop {
     var recorder: Recorder
     /// When the operations of an open loop are due. Nil in a closed loop.
     var schedule: Schedule?
-    /// Connections that could take another operation of an open loop. The first has waited longest.
+    /// In an open loop, the connections that are free to send another operation. The one that has been idle longest comes first.
     private var idleConnections: Deque<LoadConnection> = []
     /// Connections that pause after an error, and the end of each pause.
     private var pausedConnections: Deque<(connection: LoadConnection, until: UInt64)> = []
@@ -106,7 +106,7 @@ package final class LoadLoop {
     }
 
     private func finishIssuing(_ now: UInt64) {
-        // A fill retries failed writes, so it is not over while any are pending.
+        // Preloading retries failed writes, so it is not over while any write is still pending.
         guard !(source.isExhausted && !control.isStopping && connections.contains { !$0.pending.isEmpty }) else { return }
         isIssuing = false
         recorder.endEarly(now)

@@ -72,7 +72,7 @@ package struct LoadResult: Encodable, Sendable {
     }
 }
 
-/// A load's result, the time of its measurement, and the bounds of a checked load's keys.
+/// A load's result, when it was measured, and the values that its keys may hold, if it checks for lost writes.
 package struct LoadOutcome: Sendable {
     let settings: LoadSettings
     package let result: LoadResult
@@ -90,7 +90,7 @@ package struct LoadOutcome: Sendable {
         }?.seconds ?? result.gaps.last?.seconds ?? 0
     }
 
-    /// Reads every key of a checked load through each endpoint. With `isLocal`, each answers from its own copy.
+    /// Reads every key back through each endpoint, to find lost or wrong values. With `isLocal`, each server answers from its own copy.
     package func verify(through endpoints: [Endpoint], isLocal: Bool = false) throws -> CheckedKeys.Verdict {
         var sum = CheckedKeys.Verdict()
         guard let checkedKeys else { return sum }

@@ -1,5 +1,5 @@
 extension LoadSettings {
-    /// Runs a fill, with settings from `filling`. After each interval it reports the progress, and calls `shouldStop`.
+    /// Runs a load that visits each key once (see `filling`). After each interval it reports the progress, and calls `shouldStop`.
     @discardableResult
     package func runFill(
         control: LoadControl = LoadControl(), say: @escaping (String) -> Void,

@@ -1,4 +1,3 @@
-/// The settings of a load: its operations, clients, servers and duration.
 package struct LoadSettings: Sendable {
     package enum WireProtocol: Sendable {
         case redis
@@ -8,7 +7,7 @@ package struct LoadSettings: Sendable {
     package var wireProtocol: WireProtocol = .redis
     /// Clients are distributed round-robin over the endpoints. A client whose connection fails continues with the next endpoint.
     package var endpoints: [Endpoint]
-    /// If set, all clients use the endpoint that it reports as the primary.
+    /// Tracks the current primary. If set, all clients send to that primary.
     var primary: PrimaryWatch?
     package var clients = 64
     /// The maximum number of pending operations per client.
@@ -19,11 +18,11 @@ package struct LoadSettings: Sendable {
     package var keys: KeySpace
     package var valueSize = 256
     package var mix: Mix = .set
-    /// If set, this command is sent instead of SET and GET. The mix still decides whether it counts as a write.
+    /// A command to send instead of SET and GET. `mix` still decides whether each operation counts as a read or a write.
     package var command: CommandTemplate?
     /// Whether a SET must be answered with OK, and a GET with a value of `valueSize` bytes. Replies to `command` are always checked.
     package var checksReplies: Bool = false
-    /// Whether a client sends its whole pipeline as a batch, and the next after the last reply. It waits for replicas once per batch.
+    /// Whether a client sends its whole pipeline at once, and then waits for all replies. It waits for replicas once per batch.
     package var isBatched: Bool = false
     package var isReadOnly = false
     /// The number of replicas that each write waits for.
@@ -37,13 +36,13 @@ package struct LoadSettings: Sendable {
     package var timeout = 10.0
     /// The time that each point of the plots covers, in seconds.
     package var interval = 1.0
-    /// Whether lost writes can be detected afterwards. If so, only one client writes each key, with ascending numbers.
+    /// Whether the load writes so that lost writes can be detected: each key has one client, which writes ascending numbers to it.
     package var isChecked = false
-    /// What the keys of a checked load may hold at its start. Nil if they are new.
+    /// For a load with `isChecked`, the range of values that each key may hold at the start. Nil if the keys are new.
     var checkedKeys: CheckedKeys?
     /// Whether the load visits each key once, in order.
     package var isFill = false
-    /// How many keys a fill writes per command. With more than one it uses MSET, and is not checked.
+    /// How many keys each command writes when preloading. With more than one, the load uses MSET, and can't detect lost writes.
     package var keysPerWrite = 1
     /// How long a client pauses after an error, in seconds.
     package var pause = 0.02
@@ -71,7 +70,7 @@ package struct LoadSettings: Sendable {
         return self
     }
 
-    /// Settings for a load that writes each key once, or reads it.
+    /// Returns the settings for a *fill*: a load that writes each key once, or with a reading `mix` reads each key once.
     package func filling(mix: Mix = .set, valueSize: Int? = nil) -> LoadSettings {
         var settings = self
         settings.isFill = true

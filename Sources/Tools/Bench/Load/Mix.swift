@@ -3,7 +3,6 @@ import DecreeRandomness
 /// The proportion of reads and writes in a load.
 package struct Mix: Hashable, Sendable, CustomStringConvertible {
     package let description: String
-    /// The percentage of operations that are reads.
     let readPercent: Double
     /// Whether each write is a read-modify-write: it first reads the key and then writes it.
     let isReadModifyWrite: Bool

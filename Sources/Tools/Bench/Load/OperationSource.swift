@@ -6,7 +6,7 @@ struct OperationSource {
         let kind: OperationKind
         var request: Request
         let key: Int
-        /// In a checked load, the number that the value starts with.
+        /// If the load checks for lost writes, the write's sequence number, with which the value starts.
         let number: Int
     }
 
@@ -15,14 +15,13 @@ struct OperationSource {
     private var random: SplitMix64
     private(set) var checkedKeys: CheckedKeys?
     private let checkedValues: CheckedValues?
-    /// The next key of a fill, and the keys whose write has failed.
+    /// When preloading: the index of the next key to write, and the keys whose writes failed and must be retried.
     private var nextFillIndex = 0
     private var keysToRetry: [Int] = []
     private var keyBytes: [UInt8]
-    /// Each value of an unchecked load is a slice of these bytes, starting at a random offset.
+    /// Random bytes from which values are sliced at random offsets, unless the load checks for lost writes.
     private var valueBytes: [UInt8]
 
-    /// The number of different offsets at which a value may start.
     private static let valueOffsetCount = 4096
 
     init(_ settings: LoadSettings) {
@@ -35,7 +34,7 @@ struct OperationSource {
         valueBytes = []
         guard checkedValues == nil else { return }
         valueBytes.reserveCapacity(settings.valueSize + Self.valueOffsetCount)
-        // Printable, and nearly incompressible.
+        // Use random printable bytes, which are nearly incompressible.
         for _ in 0..<settings.valueSize + Self.valueOffsetCount { valueBytes.append(UInt8(33 + random.number(below: 90))) }
     }
 

@@ -1,10 +1,10 @@
 /// Records the results of a load: latencies by kind of operation, errors by code, and a point for each interval.
 package struct Recorder {
-    /// Shorter periods without a success are not recorded.
+    /// The shortest period without a successful operation that is recorded as a gap.
     private static let gapMin = Clock.second / 50
     private static let gapsMax = 10
 
-    /// The measurement includes `start` and excludes `end`.
+    /// The measurement covers the times from `start` up to, but not including, `end`.
     package let start: UInt64
     private(set) var end: UInt64
     private let intervalLength: UInt64
@@ -78,7 +78,6 @@ package struct Recorder {
         intervalStart += intervalLength
     }
 
-    /// Ends the measurement early.
     mutating func endEarly(_ now: UInt64) { end = min(end, max(now, start)) }
 
     package func result(unsent: Int, cpu: UInt64, now: UInt64) -> LoadResult {

@@ -28,7 +28,7 @@ struct Zipfian: Sendable {
         return count.dividingFullWidth((high, low)).remainder
     }
 
-    /// The most popular number has rank 0.
+    /// Maps a uniform `fraction` to a popularity rank. The most popular number has rank 0.
     func rank(_ fraction: Double) -> Int {
         let share = fraction * zeta
         if share < 1 { return 0 }

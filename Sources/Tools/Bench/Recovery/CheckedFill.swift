@@ -1,8 +1,8 @@
-/// Writes each key once, before a scenario of the recovery benchmark begins.
+/// Preloads the keys for a scenario of the recovery benchmark, with values that can be verified afterwards.
 enum CheckedFill {
     private static let stallSecondsMax = 60.0
 
-    /// Runs the fill. Returns the settings for the scenario's load, which continues with these keys.
+    /// Writes each key once. Returns the settings for the scenario's load, which overwrites these keys.
     static func run(on cluster: Cluster, keys: Int, options: Recovery, say: @escaping (String) -> Void) throws -> LoadSettings {
         var load = cluster.driver.load(try KeySpace(count: keys))
         load.clients = min(options.clients, keys)

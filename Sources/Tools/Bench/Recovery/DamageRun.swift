@@ -16,7 +16,7 @@ final class DamageRun {
     private let cluster: Cluster
     private let load: LoadSettings
     private let node: Int
-    /// The same damage in the next file that holds the value. A server may check its log and trust its table, so each file gets a run.
+    /// The plan for damaging the next file that holds the value. Each file gets a run, since a server may check its log but not its table.
     private(set) var nextPlan: Plan?
 
     init(options: Recovery, cluster: Cluster, load: LoadSettings) throws {
@@ -44,7 +44,7 @@ final class DamageRun {
         cluster.stop(node)
         figures.append(Figure("left on disk", try damage.isOnDisk() ? 1 : 0))
         if hasPeers {
-            // The damage must not have spread.
+            // Verify the leader's data too, since the damage must not have spread to other nodes.
             let verdict = try outcome.verify(through: [cluster.driver.endpoints[try cluster.leader()]])
             figures += [Figure("acknowledged", keys.acknowledgedCount)] + verdict.figures()
         }
@@ -82,7 +82,7 @@ final class DamageRun {
         return best
     }
 
-    /// Starts the node. Like an operator, it replaces a node that exits or does not serve, but not one that answers wrongly.
+    /// Starts the damaged node. As an operator would, it replaces the node if that exits or does not serve, but not if it answers wrongly.
     private func restart(_ watch: DamageWatch) throws -> [Figure] {
         let start = Clock.now()
         try cluster.start(node)

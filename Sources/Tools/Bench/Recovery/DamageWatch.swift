@@ -39,7 +39,7 @@ final class DamageWatch {
         return state
     }
 
-    /// While a server starts or catches up, it may refuse a read or return an older value. Only a value that nobody wrote is wrong.
+    /// Reads the damaged key. Only a value that nobody wrote is wrong, since a starting server may refuse or return an older value.
     private func readDamagedKey() -> State {
         if verdicts(of: [damagedKey])?[0]?.wrong == 1 { wrongKeys.insert(damagedKey) }
         return .refusing
@@ -58,7 +58,7 @@ final class DamageWatch {
                 if state != .refusing { state = verdict == nil ? .refusing : .answeringWrongly }
             }
         }
-        // A server may forward reads to its peers while it repairs its own copy.
+        // Count the server as intact only once it has caught up, since it may forward reads to its peers while it repairs its copy.
         return cluster.isCurrent(node) ? state : .refusing
     }
 

@@ -1,6 +1,6 @@
 import Foundation
 
-/// Damage to one file of a stopped server. It targets a value, since most random offsets hold nothing that a server reads again.
+/// Simulated damage to one file of a stopped server. It hits a stored value, since a server never rereads most random offsets.
 package struct FileDamage {
     package enum Kind: String, CaseIterable, Sendable {
         case bit = "changed bit"
@@ -57,7 +57,8 @@ package struct FileDamage {
         }
     }
 
-    /// The target for a server that compresses or encrypts its values: the middle changed block of the file with the most changed blocks.
+    /// Chooses where to damage a server whose values can't be found, because it compresses or encrypts them. Takes the file with the most
+    /// changed blocks, and the middle one of those blocks.
     package static func fallbackTarget(in directory: String, former: String) throws -> Target {
         let changes = try files(in: directory).map { name in
             let present = try contents(of: "\(directory)/\(name)")
@@ -71,7 +72,7 @@ package struct FileDamage {
         return Target(name: most.name, offsets: [most.offsets[most.offsets.count / 2]])
     }
 
-    /// Whether the file has all the damaged bytes.
+    /// Whether all of the damage is still present in the file.
     package func isOnDisk() throws -> Bool {
         let bytes = try Self.contents(of: path)
         return damagedBytes.allSatisfy { bytes.dropFirst($0.key).prefix($0.value.count) == $0.value }

@@ -5,7 +5,7 @@ package enum Overload {
         guard !points.isEmpty else { return nil }
         let answered = points.map(\.perSecond).reduce(0, +) / Double(points.count)
         let longest = (points.map(\.max).max() ?? 0) / 1e6
-        // At a low rate, one write more or less is a large share.
+        // Allow for one missing write per second, which at a low rate would already exceed the tolerance.
         guard answered + 1 < 0.9 * rate || longest > 0.1 + 2 * roundTrip else { return nil }
         return "overloaded before the fault: it answered \(Text.number(answered)) of \(Text.number(rate)) writes a second, "
             + "and one took \(Text.seconds(longest)). Lower --rate, or use a quieter machine."

@@ -1,6 +1,6 @@
 /// Selects the figures of the recovery benchmark that its summary and the docs show.
 package struct RecoveryFigures {
-    /// One scenario at one size. Which system restarts first can depend on the size, so each is shown.
+    /// The results of one scenario at one data size. Each size is shown separately, since the fastest system can depend on the size.
     private struct TimedScenario {
         let scenario: Recovery.Scenario
         let title: String
@@ -29,7 +29,7 @@ package struct RecoveryFigures {
     package var nodeChart: BarChart { chart("Time to recover when one server fails") { !$0.restartsAll } }
     package var restartChart: BarChart { chart("Time to recover when all servers fail") { $0.restartsAll } }
 
-    /// Decree's times relative to etcd's with the same timers, and the lost writes.
+    /// A Markdown summary of the lost writes, and of Decree's recovery times relative to those of etcd with the same timers.
     package var markdown: String {
         let shares: [[String]] = cases.compactMap { timed in
             let share = timed.times(of: "Decree").median / timed.times(of: EtcdDriver.Timers.decree.system).median

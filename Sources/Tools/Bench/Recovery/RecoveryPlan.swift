@@ -10,7 +10,6 @@ struct RecoveryPlan {
     }
 
     private let options: Recovery
-    /// The server of `--server`.
     let userServer: CommandDriver?
     private(set) var scenarios: [Recovery.Scenario] = []
     private(set) var drivers: [any SystemDriver] = []
@@ -81,7 +80,7 @@ struct RecoveryPlan {
         if scenario == .damage { return FileDamage.Kind.allCases.map { trial(keys: options.keys, damage: DamageRun.Plan(kind: $0)) } }
         guard scenario.restartsAll else { return [trial(keys: options.keys)] }
         let sizes = !options.sizes.isEmpty ? options.sizes : options.quick ? [10_000] : [10_000, 100_000]
-        // The control server, which is meant to lose writes, proves the same at any size.
+        // Run the control server at one size only. It exists to show that lost writes are detected, which does not depend on the size.
         return (driver.isDurable ? sizes : [sizes[0]]).map { trial(keys: $0) }
     }
 }

@@ -1,18 +1,18 @@
 import DecreeProcesses
 import DecreeRandomness
 
-/// One scenario of the recovery benchmark on one cluster. Every write belongs to a checked load.
+/// Runs one scenario of the recovery benchmark on one cluster. All writes are recorded, so that any loss is detected afterwards.
 final class RecoveryRun {
     private let options: Recovery
     private let cluster: Cluster
     private let say: (String) -> Void
-    /// The clients' load. It continues with the keys that the fill has written.
+    /// The settings of the clients' load, which overwrites the preloaded keys.
     private var load: LoadSettings
     /// The outcomes of all loads, for the final check. No two loads share keys.
     private var outcomes: [LoadOutcome] = []
     /// The times of events on `Clock`, for the plots.
     private var events: [(moment: UInt64, text: String)] = []
-    /// The node whose own copy is checked. Without one, the check reads as clients do.
+    /// The node whose local data the final check reads. If nil, the check reads through the cluster, as clients do.
     private var caughtUpNode: Int?
     private var warning: String?
 
@@ -21,7 +21,7 @@ final class RecoveryRun {
         self.cluster = cluster
         self.load = load
         self.say = say
-        // The fill does not wait for replicas, so the Sentinels start only now: a failover must not happen during the fill.
+        // Start the Sentinels only after preloading, which does not wait for replicas, and so would lose writes in a failover.
         if let driver = cluster.driver as? SentinelDriver {
             self.load.endpoints = driver.endpoints
             self.load.primary = try driver.startSentinels(in: cluster)
@@ -57,7 +57,7 @@ final class RecoveryRun {
 
     private func cutPower() throws -> [Figure] {
         var figures: [Figure] = []
-        // Block all syncs first. A write that is still acknowledged is on no disk, and then the power is cut right away to expose it.
+        // First block all syncs. Any write that is acknowledged now is on no disk, so an immediate power cut exposes it.
         cluster.disk?.holdLaterSyncs()
         try run(load) { control in
             Clock.sleep(0.5)
@@ -65,7 +65,7 @@ final class RecoveryRun {
             recordEvent("cut")
             try cluster.cutPower()
             control.preserveKeys()
-            // The restart is timed without the load, as after a kill.
+            // Pause the load, so that the restart is timed without it, as in the scenario that kills all nodes.
             control.completedMax = 0
             recordEvent("started")
             figures = try restartAll()
@@ -75,14 +75,14 @@ final class RecoveryRun {
         return figures
     }
 
-    /// Stalls the disks before the processes are killed, so that a server that replies before its sync ends has time to reply. A replica
-    /// that is one sync ahead would still have those writes. So the last syncs of all nodes are released together, in a few steps.
+    /// Stalls all syncs before the power cut, so that a server that replies before its sync ends has time to do so. A replica that is one
+    /// sync ahead would still have those writes, so the last syncs of all nodes are released together, in a few steps.
     private func stallSyncsUnderLoad(_ control: LoadControl) throws {
         recordEvent("syncs run")
         cluster.disk?.releaseSyncs()
         try cluster.wait("a write") { control.completedCount > 0 }
         let latency = Double(load.clients) / max(1, control.rate { Clock.sleep(1) })
-        // On a slow machine, the nodes need longer to reach their next sync.
+        // Scale the stall with the latency, since on a slow machine the nodes need longer to reach their next sync.
         let step = min(max(0.1, 4 * latency), 1)
         recordEvent("syncs stall")
         for seconds in [step, step, 3 * step] {
@@ -185,7 +185,7 @@ final class RecoveryRun {
         return figures + [Figure("longest outage", outage(after: events[1].moment), .seconds)]
     }
 
-    /// Kills a node, and keeps it down for the same number of writes and the same time in every system. Returns the missed writes.
+    /// Kills a node, and keeps it down for a fixed time and number of writes, so that systems are comparable. Returns how many it missed.
     private func keepDown(_ node: Int, isWiped: Bool, _ control: LoadControl) throws -> Int {
         control.preserveKeys()
         recordEvent("killed")
@@ -304,7 +304,7 @@ final class RecoveryRun {
         return side
     }
 
-    /// The longest time without an acknowledged write. It is measured for each load, and the smallest result counts.
+    /// The length of the outage, in seconds: the minimum, over all loads, of each load's longest time without an acknowledged write.
     private func outage(after start: UInt64? = nil, before end: UInt64 = .max) -> Double {
         outcomes.map { $0.longestGap(after: start, before: end) }.min() ?? 0
     }

@@ -5,7 +5,7 @@ struct Axis {
     enum Scale {
         case linear
         case logarithmic
-        /// For percentages: each additional nine (90, 99, 99.9) takes the same space.
+        /// A scale for percentiles, on which each additional nine (90, 99, 99.9) takes the same space.
         case nines
     }
 

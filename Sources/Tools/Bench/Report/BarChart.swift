@@ -6,7 +6,7 @@ package struct BarChart {
         let values: [Double]
         let unit: Figure.Unit
         let isHighlighted: Bool
-        /// A high percentile. The range line extends to it.
+        /// A high percentile of the values. The line that shows their range extends to this value.
         var tail: Double?
         /// The best possible value, shown as a tick.
         var bound: Double?
@@ -39,7 +39,6 @@ package struct BarChart {
     let panels: [Panel]
     /// A line below the panels.
     private let legend: String?
-    /// Whether all panels use the same scale.
     private let sharesScale: Bool
 
     package init(_ title: String, _ panels: [Panel], legend: String? = nil, sharesScale: Bool = false) {
@@ -57,7 +56,7 @@ package struct BarChart {
     /// The mean width of a character in a wide font, as a fraction of the font size.
     private static let characterWidth: Double = 0.55
     private static let fontSize: Double = 13
-    /// Longer names go above their bars, since they would leave too little width for them.
+    /// The longest name that is shown beside its bar. A longer name would leave too little width, so it goes above the bar.
     private static let inlineNameLengthMax: Int = 26
 
     private var longestNameLength: Int { panels.flatMap(\.bars).map(\.name.count).max() ?? 0 }
@@ -76,7 +75,7 @@ package struct BarChart {
         return Self.image(title, of: panels, parts, bottom: top, #" xmlns="http://www.w3.org/2000/svg""#)
     }
 
-    /// Each panel is an image of its own, so that a wide window shows them side by side.
+    /// The chart as HTML. Each panel is a separate image, so that a wide window shows the panels side by side.
     var html: String {
         let images: [String] = panels.map { panel in
             var top = Self.margin
@@ -87,9 +86,9 @@ package struct BarChart {
             + (legend.map { "<p>\(HTML.escaped($0))</p>" } ?? "")
     }
 
-    /// The bars for a terminal.
+    /// The chart as lines of text, for a terminal.
     var lines: [String] {
-        // On a scale of its own, a single bar is always full.
+        // If each panel has only one bar, use a common scale. Otherwise every bar would have the full length.
         let sharesScale = sharesScale || panels.allSatisfy { $0.bars.count == 1 }
         return panels.flatMap { panel in
             let longest = (sharesScale ? panels.flatMap(\.bars) : panel.bars).map(\.values.median).max() ?? 0
@@ -102,7 +101,7 @@ package struct BarChart {
         }
     }
 
-    /// Wraps `parts` in an SVG element, opaque since the page may be dark. The description is for screen readers and diffs.
+    /// Wraps `parts` in an SVG element. Its background is opaque, since the page may be dark. Its `<desc>` is for screen readers and diffs.
     private static func image(_ title: String, of panels: [Panel], _ parts: [String], bottom: Double, _ attributes: String = "") -> String {
         let description = panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined()
         let (width, height) = (Int(width), Int(bottom + margin))
@@ -145,7 +144,7 @@ package struct BarChart {
         return parts
     }
 
-    /// Breaks the text into lines, since SVG does not. Moves `top` below them.
+    /// Draws text wrapped into lines, since SVG does not wrap text. Advances `top` past the last line.
     private static func paragraph(_ words: String, size: Double = fontSize, _ attributes: String, top: inout Double) -> [String] {
         // Bold type is a tenth wider.
         let lengthMax = Int((width - 2 * margin) / (size * characterWidth * 1.1))

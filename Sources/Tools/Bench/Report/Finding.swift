@@ -1,4 +1,3 @@
-/// One measured number.
 package struct Figure: Encodable, Sendable {
     package enum Unit: String, Encodable, Sendable {
         case seconds, microseconds, perSecond, count, bytes, ratio, percentile, percent, average
@@ -34,7 +33,7 @@ package struct Figure: Encodable, Sendable {
     package let name: String
     package let value: Double
     package let unit: Unit
-    /// False if the value fails a check of its benchmark.
+    /// Whether the value is within the range that its benchmark allows.
     package let isAllowed: Bool
 
     package init(_ name: String, _ value: Double, _ unit: Unit, allowed: ClosedRange<Double>? = nil) {
@@ -43,7 +42,7 @@ package struct Figure: Encodable, Sendable {
 
     init(_ name: String, _ count: Int, allowed: ClosedRange<Double>? = nil) { self.init(name, Double(count), .count, allowed: allowed) }
 
-    /// Reads back every key of the filled loads, and counts the missing ones.
+    /// Creates a figure that counts the missing keys, by reading back every key that `loads` preloaded.
     init(missingOf loads: [LoadSettings], say: @escaping (String) -> Void) throws {
         let missing = try loads.map { try $0.filling(mix: .get).runFill(say: say).result.missing }
         self.init("missing keys", missing.reduce(0, +), allowed: 0...0)
@@ -85,7 +84,7 @@ package struct Finding: Encodable, Sendable {
         /// The system with its version and its timeout.
         let label: String
         let keys: Int
-        /// Whether the system is the control, which is meant to lose writes.
+        /// Whether the system is the experiment's control, which is configured to lose writes.
         let isControl: Bool
     }
 
@@ -109,7 +108,7 @@ extension [Finding] {
 }
 
 extension [Figure] {
-    /// The median of one figure's rounds, as text. For counts it is the sum, because a median would hide single lost writes.
+    /// The median of one figure over all rounds, as text. Counts are summed instead, because a median would hide single lost writes.
     package var summary: String? {
         guard let unit = first?.unit else { return nil }
         let values = map(\.value)

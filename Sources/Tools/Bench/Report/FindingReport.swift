@@ -1,10 +1,10 @@
-/// Collects findings about several systems and rounds, and formats them: as tables of medians, as JSON, and as a page with plots.
+/// Collects a benchmark's results for several systems and rounds, and formats them as tables of medians, as JSON, and as HTML with plots.
 package struct FindingReport: Encodable {
     package struct Section: Sendable {
         /// The scenario whose findings the section shows.
         var scenario: String
         var title: String
-        /// A description of the procedure.
+        /// A description of how the scenario is measured.
         let note: String
         let variantTitle: String
         /// Column headings by figure name, for figures whose name in JSON is not clear enough.
@@ -54,8 +54,8 @@ package struct FindingReport: Encodable {
                 setup: measured.setup))
     }
 
-    /// Returns this report with `other` appended, whose scenarios are renamed to `part/scenario`. The notes of `other` may not hold for the
-    /// remaining parts, so they are replaced by its command line.
+    /// Returns this report with `other` appended, and its scenarios renamed to `part/scenario`. The notes of `other` may not apply to the
+    /// rest of the report, so `command` is added in their place.
     package func appending(_ other: FindingReport, as part: String, command: String) -> FindingReport {
         var whole = self
         for var section in other.sections {

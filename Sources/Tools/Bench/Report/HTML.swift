@@ -2,7 +2,7 @@
 enum HTML {
     private static let entities: [Unicode.Scalar: String] = ["&": "&amp;", "<": "&lt;", ">": "&gt;", "\"": "&quot;"]
 
-    /// Escapes by Unicode scalar, as a browser parses. Next to a combining mark, `<` would be part of a different `Character`.
+    /// Escapes text for HTML. It works on Unicode scalars, as browsers do, since `<` and a combining mark form a different `Character`.
     static func escaped(_ text: String) -> String { text.unicodeScalars.map { entities[$0] ?? String($0) }.joined() }
 
     /// A whole page. `failures`, the reasons why the benchmark failed, are shown above all figures.

@@ -5,7 +5,7 @@ package struct Plot {
         let points: [(x: Double, y: Double)]
         /// The index of its color in the page's palette.
         let color: Int
-        /// Dashes keep an identical line underneath visible.
+        /// Whether the line is dashed, which keeps an identical line underneath it visible.
         var isDashed = false
     }
 
@@ -22,7 +22,7 @@ package struct Plot {
     let xAxis: Axis
     let yAxis: Axis
 
-    /// A y axis of latencies and an x axis of counts are logarithmic.
+    /// Creates a plot. The y axis is logarithmic if it shows latencies, and the x axis if it shows counts.
     init(_ title: String, x: Figure.Unit, xTitle: String = "", y: Figure.Unit, series: [Series], marks: [Mark] = []) {
         self.title = title
         self.xTitle = x == .seconds ? "time" : xTitle

@@ -1,6 +1,5 @@
 import Foundation
 
-/// Formats numbers and tables for display.
 package enum Text {
     /// Formats a number with three significant digits, or from 1,000 on with thousands separators.
     package static func number(_ value: Double) -> String {

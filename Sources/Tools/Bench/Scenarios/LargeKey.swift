@@ -82,7 +82,7 @@ struct LargeKey {
         ]
         let stream: [Step] = [
             fill("XADD") { $0.map { ["XADD", "a:one", "\($0 + 1)", "f", element($0)] } },
-            // At the largest size, a reply with all entries would exceed the reply size limit.
+            // Read only half of the entries, since at the largest size a reply with all of them would exceed the size limit.
             send("XRANGE one - + COUNT \(half)", half),
             send("XGROUP CREATE one g 0"), send("XREADGROUP GROUP g c COUNT \(quarter) STREAMS one >", 1), send("XPENDING one g", 4),
         ]
@@ -104,7 +104,7 @@ struct LargeKey {
             LargeKey(type: .set, steps: set + copies + setOperations),
             LargeKey(type: .zset, steps: sortedSet + copies + sortedSetOperations),
             LargeKey(type: .geo, steps: geo), LargeKey(type: .hash, steps: hash + copies + hashOperations),
-            // `DUMP` refuses a stream of the largest size, whose answer would exceed the limit.
+            // Omit `DUMP` for the largest stream, since its reply would exceed the size limit.
             LargeKey(type: .stream, steps: stream + copies.suffix(count > 500_000 ? 1 : 3) + streamOperations),
             LargeKey(type: .string, steps: strings),
         ]

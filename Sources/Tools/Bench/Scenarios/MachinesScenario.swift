@@ -58,7 +58,7 @@ package struct MachinesScenario {
         }
     }
 
-    /// Starts and fills a cluster. Each set of three nodes, one per datacenter, holds two shards. Its first two nodes lead one each.
+    /// Starts a cluster, and preloads its keys. Each group of three nodes has two shards, which the group's first two nodes lead.
     private func filledCluster(nodes: Int, port: Int, share: Double?) throws -> Cluster {
         func leader(of shard: Int) -> Int { shard / 2 * 3 + shard % 2 }
         var driver: DecreeDriver = driver.sharded(count: nodes / 3 * 2) { shard in
@@ -75,7 +75,7 @@ package struct MachinesScenario {
         }
         try driver.load(keySpace(of: cluster)).filling().runFill(say: testbed.say)
         if let share {
-            // Otherwise a node would spend its quota on the fill's deferred writes during the first loads.
+            // Otherwise a node would spend its CPU quota on the deferred disk writes of preloading during the first measurements.
             cluster.waitForDeferredWrites()
             try cluster.limitCPU(toShare: share)
         }

@@ -101,7 +101,7 @@ struct ScalingScenarios {
         var driver = driver.sharded(count: shards) { _ in "replicas: 3" }
         driver.nodeCount = count
         let cluster = try Cluster(driver, on: testbed)
-        // The key sizes differ, so that the two loads share no keys.
+        // Give the two loads different key sizes, so that they share no keys.
         let loads = try [16, 17].map {
             driver.load(try KeySpace(count: 5 * shards, size: $0, prefixes: DecreeDriver.prefixes(ofShards: shards)), at: 1)
         }

@@ -12,7 +12,7 @@ struct StorageScenarios {
     let driver: DecreeDriver
     let record: RecordRow
 
-    /// The bytes of each kind of file, on the node that has the most of it.
+    /// Returns the total size of each kind of file, on the node where that total is largest.
     private func files(_ cluster: Cluster) -> [Figure] {
         var sizes = [[Double]](repeating: cluster.nodes.map { _ in 0 }, count: 5)
         for node in cluster.processes.keys {
@@ -118,7 +118,7 @@ struct StorageScenarios {
         return load
     }
 
-    /// Runs a checked open loop during `body`. Each `phase` has its own keys.
+    /// Runs a fixed-rate load during `body`, in which lost writes can be detected. Each `phase` has its own keys.
     private func checkedLoad(phase: Int, during body: () throws -> Void) throws -> LoadOutcome {
         var load = driver.load(try keys(1000, size: 20 + phase))
         load.isChecked = true
@@ -178,7 +178,7 @@ struct StorageScenarios {
             let figures = [Figure("takes", result.seconds, .seconds)] + result.latencyFigures + phase.sizes + verdict.figures()
             record(name, Measurement(figures, errors: result.errors))
         }
-        // The logs drop the moved rows once the tables are durable. Only later writes overwrite them.
+        // Write more keys: the logs drop the moved rows once the tables are durable, but only later writes overwrite that space.
         for count in [4 * options.keys, options.keys / 2 + 1] {
             try driver.load(keys(count, size: 24), at: 1).filling(valueSize: 1).runFill(say: testbed.say)
             Clock.sleep(options.rest)
@@ -201,7 +201,7 @@ struct StorageScenarios {
         cluster.stop(0)
     }
 
-    /// Runs `decree apply` until it succeeds, and starts the new nodes. Each of the first `kills` runs is killed together with a node.
+    /// Runs `decree apply` until it succeeds, and starts the new nodes. The first `kills` runs are each killed, along with one node.
     private func apply(_ next: DecreeDriver, to cluster: Cluster, kills: Int) throws {
         let file = cluster.directory + "/next.yaml"
         let joining = cluster.nodes.count..<next.nodeCount
@@ -225,7 +225,7 @@ struct StorageScenarios {
                     try cluster.wait("a killed node") { next.status(victim) != nil }
                 }
             } catch {
-                // The command also fails while the map elects a leader.
+                // Allow nine more failures than kills, since `decree apply` also fails while the map elects a leader.
                 guard attempt < kills + 9 else { throw error }
             }
         }

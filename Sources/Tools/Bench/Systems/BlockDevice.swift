@@ -12,7 +12,7 @@ package struct BlockDevice {
         fileprivate let reads: Double
         fileprivate let writes: Double
         fileprivate let writtenBytes: Double
-        /// Nil if the kernel does not count them for this device.
+        /// The number of cache flushes. Nil if the kernel does not count them for this device.
         fileprivate let flushes: Double?
 
         /// Returns the I/O per operation, for the `operations` that ran since `earlier`.
@@ -35,7 +35,7 @@ package struct BlockDevice {
     /// The device's folder in sysfs.
     private let folder: String
 
-    /// Nil if the directory's file system has no device of its own, as with tmpfs, overlayfs, Btrfs and NFS, or if nothing is counted.
+    /// Finds the device that holds `directory`. Nil if it counts no I/O, or if there is none, as with tmpfs, overlayfs, Btrfs and NFS.
     package init?(holding directory: String) {
         var status = stat()
         guard stat(directory, &status) == 0 else { return nil }

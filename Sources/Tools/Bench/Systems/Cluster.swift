@@ -17,7 +17,7 @@ package final class Cluster {
     let device: BlockDevice?
     /// The cgroup that limits each node's memory. Nil if memory is not limited.
     private let memoryGroups: [ControlGroup]?
-    /// The cgroups of `limitCPU`. They live as long as the cluster, since a cgroup can be removed only after its server has exited.
+    /// The cgroups that `limitCPU` created. They are kept until the end, since a cgroup can be removed only after its server has exited.
     private var cpuGroups: [ControlGroup] = []
     /// Intercepts the servers' syncs. Nil unless syncs are delayed, or the power is to be cut.
     private(set) var disk: DiskSupervisor?
@@ -56,7 +56,7 @@ package final class Cluster {
     func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
     func start(_ node: Int) throws {
-        // Check that the old server is gone: one that survived its kill would pass every scenario.
+        // Check that nothing answers on the port. A server that survived being killed would wrongly pass every scenario.
         guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
         }
@@ -124,13 +124,12 @@ package final class Cluster {
         servers.remove([node])
     }
 
-    /// Deletes all data of a node.
     func wipe(_ node: Int) throws {
         try FileManager.default.removeItem(atPath: data(node))
         try driver.prepare(directory)
     }
 
-    /// Runs a subcommand of the servers' program. If it fails, throws an error with its last line. `meanwhile` is called once it started.
+    /// Runs a subcommand of the servers' program, and calls `meanwhile` once it has started. On failure, throws its last line of output.
     func run(_ words: [String], meanwhile: (ChildProcess) throws -> Void = { _ in }) throws {
         let output = "\(directory)/\(words[0]).log"
         let command = try launch { [program = driver.program] in
@@ -148,7 +147,7 @@ package final class Cluster {
     func waitUntilWritable() throws {
         for endpoint in driver.writableEndpoints { try waitForWrite(through: endpoint) }
         for node in nodes { try waitUntilCurrent(node) }
-        // A system that never syncs would run at full speed, and be compared with systems that are slowed down.
+        // Fail if no sync was intercepted. The system would run at full speed, while the others in the comparison are slowed down.
         if syncDelay != nil, driver.isDurable, disk?.totals.count == 0 {
             throw BenchFailure("can't delay the syncs of \(driver.name): it has acknowledged writes without fsync or fdatasync")
         }
@@ -176,7 +175,7 @@ package final class Cluster {
     private func write(through endpoint: Endpoint) throws {
         let server = try Server(endpoint, driver.wireProtocol, timeout: 2 + 4 * driver.longestRoundTrip)
         try server.set("a-ready", "1")
-        // A replica that has just copied all data acknowledges no sync until it has rewritten its append-only file.
+        // Also wait for a replica: after a full copy, it acknowledges no sync until it has rewritten its append-only file.
         if let wait = driver.replicaWait { try server.wait(wait) } else { try server.set("b-ready", "1") }
     }
 

@@ -4,7 +4,7 @@ import Foundation
 /// A single server that is started from a command line. It only has to support Redis's PING, SET and GET.
 struct CommandDriver: SystemDriver {
     let name: String
-    /// `{dir}` stands for the data directory, and `{port}` for the port. Variables such as `A=1` may come first.
+    /// The command line. `{dir}` stands for the data directory, and `{port}` for the port. It may begin with variables such as `A=1`.
     let words: [String]
     let port: Int
     let guaranteeNote: String
@@ -15,7 +15,8 @@ struct CommandDriver: SystemDriver {
     let product: String? = nil
     let mustDetectDamage = true
 
-    /// The control: a server that syncs only once a second, so a power cut must lose writes. Nil if neither Valkey nor Redis is installed.
+    /// Returns the experiment's control: a server that syncs only once a second, so that a power cut must lose writes. Nil if neither
+    /// Valkey nor Redis is installed.
     static func control(port: Int) -> CommandDriver? {
         let servers = [("Valkey", "valkey-server"), ("Redis", "redis-server")]
         guard let (name, program) = servers.first(where: { Program.path(of: $1) != nil }) else { return nil }
@@ -42,7 +43,7 @@ struct CommandDriver: SystemDriver {
 
     func position(_ node: Int) -> UInt64? { (try? Server.check(endpoints)).map { 0 } }
 
-    /// Throws an error if a key survives wiping the data directory. A power cut or damage would miss that server's files, so it would pass.
+    /// Throws if a key survives wiping the data directory. Such a server keeps its files elsewhere, out of reach of the simulated faults.
     func checkDirectory(on testbed: Testbed) throws {
         let cluster = try testbed.start(self)
         let key = "a-\(UUID().uuidString)"

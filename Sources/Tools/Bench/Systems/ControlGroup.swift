@@ -3,7 +3,7 @@ import Foundation
 /// A cgroup that limits the memory or the CPU time of one server.
 package final class ControlGroup {
     package enum Limit {
-        /// The page cache for the server's files counts against the limit.
+        /// A memory limit, which includes the page cache for the server's files.
         case memory(bytes: Int)
         /// A fraction of one core, from 0 to 1.
         case cpu(share: Double)
@@ -45,10 +45,9 @@ package final class ControlGroup {
 
     deinit { rmdir(path) }
 
-    /// A command prefix that starts a server inside the group. A node reads its memory limit at startup, so it can't be added later.
+    /// A command prefix that starts a server in this cgroup. A node reads its memory limit at startup, so it can't be moved here later.
     var launcher: [String] { ["/bin/sh", "-c", #"echo $$ > "$0" && exec "$@""#, "\(path)/cgroup.procs"] }
 
-    /// Moves a running process into the group.
     func add(_ process: Int32) throws(BenchFailure) {
         guard set("cgroup.procs", to: "\(process)") else { throw BenchFailure("can't move a server into \(path): \(Socket.lastError)") }
     }

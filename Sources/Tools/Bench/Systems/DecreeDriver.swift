@@ -55,12 +55,12 @@ struct DecreeDriver: SystemDriver {
         return Relay.Link(port: port + 30 + 3 * from + to, target: peerPort(to), delay: UInt64(roundTrips[from + to - 1] / 2 * 1e6))
     }
 
-    /// The key prefixes of `count` shards. The first two take the writes of `waitUntilWritable`.
+    /// Returns a key prefix for each of `count` shards. The first two are `a` and `b`, which `waitUntilWritable` writes to.
     static func prefixes(ofShards count: Int) -> [KeySpace.Prefix] {
         (0..<count).map { KeySpace.Prefix($0 < 2 ? ["a", "b"][$0] : "c\(10_000 + $0)") }
     }
 
-    /// Returns a driver with one shard for each of `prefixes(ofShards:)`. For a `count` of 1, the shards are unchanged.
+    /// Returns a copy of this driver with `count` shards, each with its own key prefix. For a `count` of 1, the shards are unchanged.
     func sharded(count: Int, _ fields: (_ shard: Int) -> String) -> DecreeDriver {
         var driver = self
         if count > 1 { driver.shards = Self.prefixes(ofShards: count).enumerated().map { "keys: \"\($1.text)*\", \(fields($0))" } }
@@ -98,7 +98,7 @@ struct DecreeDriver: SystemDriver {
         endpoints.indices.first { status($0)?.shards.contains { $0.name == shard && $0.role == "leader" } ?? false }
     }
 
-    /// The highest round that any node has promised for `shard`, or its sum over all shards. Each election raises it by at least one.
+    /// Returns the highest ballot round promised in `shard`, or with nil the sum over all shards. Each election raises it by at least one.
     func rounds(of shard: String? = nil) -> UInt64 {
         let rounds = endpoints.indices.compactMap(status).flatMap(\.shards).filter { $0.name == shard ?? $0.name }.map {
             ($0.name, $0.promised.round)

@@ -1,11 +1,11 @@
 import DecreeProcesses
 import Foundation
 
-/// The processes that servers have started. A script's child may be the real server, and a forked one may still write to the files.
+/// The servers' descendant processes. If a server is a script, its child is the real server, and a forked child may still write to files.
 struct Descendants {
     private let identifiers: [Int32]
 
-    /// The servers must still be running, since an orphan can't be traced to its former parent.
+    /// Finds the descendants of `servers`, which must still be running, since an orphan can't be traced to its former parent.
     init(of servers: [ChildProcess]) {
         let all = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
         let children = Dictionary(grouping: all) { Self.status(of: $0)?.parent }
@@ -24,7 +24,7 @@ struct Descendants {
     private static func status(of identifier: Int32) -> (parent: Int32?, hasEnded: Bool)? {
         let fields = Usage.fields(in: text(ofFile: "/proc/\(identifier)/stat"))
         guard fields.count > 17 else { return nil }
-        // A zombie's files stay open until its last other thread has ended.
+        // A zombie counts as ended only once its other threads have exited, since its files stay open until then.
         return (parent: Int32(fields[1]), hasEnded: fields[0] == "Z" && fields[17] == "1")
     }
 }

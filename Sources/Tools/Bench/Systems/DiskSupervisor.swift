@@ -9,10 +9,10 @@ import Synchronization
 /// The launcher thread has a seccomp filter, which its child processes inherit. The filter suspends a thread that syncs and notifies the
 /// supervisor thread, which lets the real sync begin after the delay. End the processes first: without a supervisor their calls fail.
 package final class DiskSupervisor {
-    /// The syncs that have been delayed so far.
+    /// Statistics of the syncs that have been delayed so far.
     package struct Totals: Sendable {
         package var count: Int = 0
-        /// The sum of their delays. It includes the time by which the supervisor was late.
+        /// The sum of the syncs' delays, including any time by which the supervisor was late.
         var nanoseconds: UInt64 = 0
         /// The most syncs that have waited at the same time.
         package var concurrentMax: Int = 0
@@ -116,7 +116,7 @@ extension file_call {
 private final class Launcher {
     private final class Inbox: Sendable {
         let job = Mutex<(@Sendable () -> Void)?>(nil)
-        /// A signal without a job ends the thread.
+        /// Wakes the thread to run `job`. If it is signalled without a job, the thread exits.
         let posted = DispatchSemaphore(value: 0)
 
         func next() -> (@Sendable () -> Void)? {

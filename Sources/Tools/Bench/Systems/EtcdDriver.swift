@@ -4,7 +4,7 @@ import Foundation
 struct EtcdDriver: SystemDriver {
     struct Timers {
         static let defaults = Timers(system: "etcd", heartbeatMilliseconds: 100, electionMilliseconds: 1000)
-        /// etcd counts its timeout in whole heartbeats, so this is the nearest to Decree's 306 ms.
+        /// The timers closest to Decree's election timeout of 306 ms. etcd counts its timeout in whole heartbeats.
         static let decree = Timers(system: "etcd, Decree's timers", heartbeatMilliseconds: 50, electionMilliseconds: 300)
 
         let system: String

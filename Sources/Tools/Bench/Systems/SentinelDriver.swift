@@ -2,7 +2,7 @@ import Foundation
 
 /// Valkey's primary and two replicas, and three Sentinels that promote a replica. The Sentinels are never killed.
 struct SentinelDriver: SystemDriver {
-    /// A Sentinel reconnects only once a second. With a shorter timeout, it would consider the new primary dead too.
+    /// The Sentinels' failure timeout. They reconnect only once a second, so a shorter one would make the new primary look dead too.
     private static let timeoutMilliseconds = 1200
 
     let name = "Valkey, Sentinel"
@@ -43,7 +43,7 @@ struct SentinelDriver: SystemDriver {
         return PrimaryWatch(ask: primaryFromSentinel)
     }
 
-    /// A Sentinel's configuration. It lowers `failoverLabel-timeout`: after a split vote, Sentinel waits twice that, by default six minutes.
+    /// Returns a Sentinel's configuration. It lowers `failover-timeout`, since a split vote waits twice that long (by default six minutes).
     private func configuration(of sentinel: Endpoint) -> String {
         """
         bind 127.0.0.1

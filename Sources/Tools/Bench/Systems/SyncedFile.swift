@@ -10,7 +10,7 @@ final class SyncedFile {
         private let device: dev_t
         private let inode: ino_t
 
-        /// Nil unless the path leads to a regular file or a directory.
+        /// Identifies the file or directory at `path`. Nil if there is none, or if it is a special file.
         init?(_ path: String) {
             var status = stat()
             guard stat(path, &status) == 0, [S_IFREG, S_IFDIR].contains(status.st_mode & S_IFMT) else { return nil }
@@ -21,7 +21,7 @@ final class SyncedFile {
 
     private static let blockBytes = 4096
 
-    /// The descriptor keeps a deleted file readable, and its inode number from being used again.
+    /// An open descriptor, which keeps the file readable after its deletion, and keeps its inode number from being reused.
     private let descriptor: Int32
     private var syncedSize = 0
     /// The synced contents of the blocks that were overwritten since, by block number.

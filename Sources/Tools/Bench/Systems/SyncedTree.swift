@@ -14,7 +14,7 @@ struct SyncedTree {
 
     private var roots: [(path: String, directory: SyncedFile)] = []
     private var files: [SyncedFile.Identity: SyncedFile] = [:]
-    /// The first error in recording a sync. `restore` throws it, since the server would otherwise be blamed for the loss.
+    /// The first error in recording a sync. `restore` throws it, since the lost data would otherwise be blamed on the server.
     private var failure: (any Error)?
 
     init(roots paths: [String]) throws {
@@ -58,7 +58,7 @@ struct SyncedTree {
         let names = try FileManager.default.contentsOfDirectory(atPath: directory.procPath + "/.")
         for name in names { _ = try markEntryDurable(name, of: directory) }
         directory.entries = directory.entries.filter { names.contains($0.key) }
-        // A deleted file lives on only while a durable entry names it.
+        // Stop tracking deleted files. One that a synced directory entry still names stays alive through that entry.
         files = files.filter { !$0.value.isDeleted }
     }
 

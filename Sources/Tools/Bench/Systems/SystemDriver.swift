@@ -1,6 +1,6 @@
 /// Starts, queries and repairs one kind of server. Nodes are numbered from 0. All files are in the cluster's directory.
 package protocol SystemDriver: Sendable {
-    /// The name in tables.
+    /// The system's name in the report's tables.
     var name: String { get }
     /// The product name that is shown with the program's version. Nil if the program must not be asked for its version.
     var product: String? { get }
@@ -13,19 +13,19 @@ package protocol SystemDriver: Sendable {
     var replicaWait: ReplicaWait? { get }
     /// The addresses that accept writes now.
     var writableEndpoints: [Endpoint] { get }
-    /// For labels: the timeout after which another node takes over from a silent leader. Nil if only the first node accepts writes.
+    /// A label that gives the timeout after which another node replaces a silent leader. Nil if only the first node accepts writes.
     var failoverLabel: String? { get }
-    /// Whether a wrong answer from a damaged file fails the benchmark. The systems that only serve for comparison make no such promise.
+    /// Whether the benchmark fails if the system answers wrongly from a damaged file. False for the systems that it only compares with.
     var mustDetectDamage: Bool { get }
     /// Whether the system is set up to lose no acknowledged write.
     var isDurable: Bool { get }
     /// The longest round trip between two nodes, in seconds.
     var longestRoundTrip: Double { get }
-    /// How long an idle server may wait after a load before it writes that load's data.
+    /// The longest time for which an idle server may defer its disk writes after a load.
     var writeDeferralSeconds: Double { get }
     /// For reports: the guarantees of an acknowledged write and of a read.
     var guaranteeNote: String { get }
-    /// For reports: what happens after a server is killed.
+    /// A description, for reports, of how the system recovers after a server is killed.
     var recovery: String { get }
 
     /// Creates files that a node needs before its first start.
@@ -33,8 +33,8 @@ package protocol SystemDriver: Sendable {
     func command(_ node: Int, _ directory: String) -> [String]
     /// The node that currently accepts writes, if one is known.
     func leader() -> Int?
-    /// A node's replication position: it has everything that other nodes had at the same position. Nil while the node does not answer or
-    /// has no contact with the others.
+    /// Returns a node's replication position. Nodes at the same position have the same data. Nil while the node does not answer, or has no
+    /// contact with the others.
     func position(_ node: Int) -> UInt64?
     /// Starts a node that has lost its files, and makes it a member again. `meanwhile` runs as soon as the node can catch up.
     func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws

@@ -1,7 +1,6 @@
 import ArgumentParser
 import DecreeProcesses
 
-/// The systems that a benchmark compares.
 package struct Systems: ParsableArguments {
     private static let names: [String] = ["decree", "etcd", "redis", "redis-wait", "valkey", "kvrocks"]
     /// The setups that differ from a system only in how they replace a leader.

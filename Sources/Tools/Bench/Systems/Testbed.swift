@@ -3,10 +3,8 @@ import Foundation
 
 /// What a benchmark needs to start servers on this machine.
 package struct Testbed {
-    /// The `decree` executable.
     let program: String
     package private(set) var directory: String
-    /// The delay added to each sync. Nil adds none.
     package var syncDelay: SyncDelay?
     /// The memory limit of each server, including the page cache for its files. Nil sets no limit.
     var memoryBytes: Int?

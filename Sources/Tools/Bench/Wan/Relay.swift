@@ -143,7 +143,7 @@ package final class Relay {
     private func accept(_ index: Int) {
         let accepted = Glibc.accept(listeners[index].connections, nil, nil)
         guard accepted >= 0 else { return }
-        // A server that starts later would inherit the socket, and keep the connection open.
+        // Set close-on-exec, since a server that starts later would inherit the socket, and keep the connection open.
         _ = fcntl(accepted, F_SETFD, FD_CLOEXEC)
         let target = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         // Within one machine, connect(2) succeeds or fails immediately.
@@ -168,7 +168,7 @@ package final class Relay {
             while let chunk = listeners[index].queue.take(by: now) {
                 lateness.record(now - chunk.due)
                 let socket = listeners[index].datagrams
-                // A datagram is lost if the socket's buffer is full or nobody listens, as on a real network.
+                // Ignore errors: as on a real network, a datagram is lost if the socket's buffer is full or nobody listens.
                 _ = listeners[index].target.with { Int32(sendto(socket, chunk.bytes, chunk.bytes.count, 0, $0, $1)) }
             }
         }

@@ -22,7 +22,6 @@ package struct RelayQueue {
         chunks.append(Chunk(due: lastDue, bytes: bytes))
     }
 
-    /// Removes and returns the next chunk if it is due.
     package mutating func take(by now: UInt64) -> Chunk? {
         guard let first = chunks.first, first.due <= now else { return nil }
         chunks.removeFirst()

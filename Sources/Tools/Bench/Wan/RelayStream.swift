@@ -30,7 +30,7 @@ final class RelayStream {
         let count = recv(sockets[side], &bytes, bytes.count, Int32(MSG_DONTWAIT))
         if count < 0, errno == EAGAIN || errno == EINTR { return }
         guard queues[side].byteCount < Self.bytesMax else { return close() }
-        // A reset is delayed too, or the other side would learn of a crash too early.
+        // Delay a connection reset like data, or the other side would learn of a crash too early.
         hasEnded[side] = count <= 0
         queues[side].append(Array(bytes[..<max(0, count)]), due: now + delay + extraDelay)
     }

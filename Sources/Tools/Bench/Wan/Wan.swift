@@ -110,7 +110,7 @@ package struct Wan: ParsableArguments {
     {
         func forwardedCount(_ node: Int) -> Int? { driver.status(node)?.shards.first?.forwardedReadCount }
         let before = (0..<3).map(forwardedCount)
-        // There is no warm-up, since the nodes would count its reads too.
+        // Skip the warm-up, since the nodes' counters of forwarded reads would include it.
         let loads: [Background<LoadOutcome>] = try (0..<3).map { client in
             var load = driver.load(keys, at: client)
             load.mix = try Mix(Text.short(mix))
@@ -123,7 +123,7 @@ package struct Wan: ParsableArguments {
         }
         for (client, outcome) in try loads.map({ try $0.result() }).enumerated() {
             let result = outcome.result
-            // The node also counts the reads that were answered after the end.
+            // Include the reads that were answered after the measurement ended, since the node's counter includes them too.
             let readCount = outcome.completed - (result.operations.first { $0.name == OperationKind.write.name }?.count ?? 0)
             for kind in [Kind.read, .write] {
                 let operation = result.operations.first { $0.name == "\(kind)" }
@@ -133,7 +133,7 @@ package struct Wan: ParsableArguments {
                     figures.append(
                         Figure(WanFigures.forwardedFigureName, min(100, 100 * Double(last - first) / Double(readCount)), .percent))
                 }
-                // A load does not distinguish read errors from write errors.
+                // Report all errors in the row for writes, since a load does not distinguish read errors from write errors.
                 let measured = Measurement(figures, errors: kind == .write ? result.errors : [:], variant: "\(reads)")
                 testbed.record(measured, WanFigures.scenario(kind), "Datacenter\(client + 1)", in: &report)
             }

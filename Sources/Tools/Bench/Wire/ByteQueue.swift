@@ -1,6 +1,5 @@
 import Glibc
 
-/// A queue of bytes. They are appended at the end and removed from the front.
 package struct ByteQueue: ~Copyable {
     private var base: UnsafeMutablePointer<UInt8>
     private var capacity: Int

@@ -34,7 +34,6 @@ extension MalformedReply {
     func failure(at endpoint: Endpoint) -> BenchFailure { BenchFailure("\(endpoint) answers '\(start)': is this the right server?") }
 }
 
-/// The two kinds of requests for a key.
 package enum Request: Hashable {
     case set
     case get

@@ -1,6 +1,5 @@
 import Glibc
 
-/// The address of a server.
 package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     package let host: String
     package let port: Int

@@ -63,7 +63,7 @@ package struct EtcdDialect {
         return (.value(value), end)
     }
 
-    /// Every etcd error counts as indefinite. A timeout may hide a write that took effect, and other errors arrive too late to be certain.
+    /// Parses an error, whose outcome always counts as unknown. A timeout may hide a write, and other errors arrive too late to be certain.
     private static func failure(_ status: Int, _ bytes: UnsafeBufferPointer<UInt8>, _ body: Range<Int>) -> Response.Failure {
         let text = text(of: messageName, in: bytes, body).map { String(decoding: bytes[$0], as: UTF8.self) }
         let message = text?.split(separator: ":").last.map { $0.drop { $0 == " " } }

@@ -1,7 +1,7 @@
 /// The command that a client of Redis, Valkey or Kvrocks sends after a write to wait for replicas. The write counts only after its reply.
 package struct ReplicaWait {
     let replicas: Int
-    /// `WAITAOF` waits until the primary and the replicas have synced their append-only files, `WAIT` for any acknowledgement.
+    /// Whether to use `WAITAOF`, which waits until the primary and the replicas have synced. `WAIT` takes any acknowledgement.
     let isSynced: Bool
 
     /// Nil if there is no replica to wait for.

@@ -1,6 +1,5 @@
 import Glibc
 
-/// System calls that clients, the echo server and the relay share.
 enum Socket {
     static var lastError: String { String(cString: strerror(errno)) }
 

@@ -37,7 +37,7 @@ extension ClusterStatus {
             + joined(lines + includingMapAsShard.disputeLines + unreachable + includingMapAsShard.olderCopyLines)
     }
 
-    /// A line of advice for each replica whose directory is an older copy. If a node has many, they share one line.
+    /// A line of advice for each replica that runs from an outdated copy of its directory. A node with many of them gets a single line.
     private var olderCopyLines: [String] {
         nodes.flatMap { node -> [String] in
             let all: [(name: String, advice: String)] = (node.status?.shards ?? []).compactMap { shard in
@@ -82,7 +82,7 @@ extension ClusterStatus {
             return "half upgraded: \(names) still to come; what is new in \(newest.version) is used once every node has it"
         }
         guard shardNames.contains(where: { hasReplica(of: $0) && level(of: $0) < newest.supportedLevel }) else { return nil }
-        // A new cluster also starts at a low feature level, and the status can't distinguish it from an upgraded one.
+        // Don't mention an upgrade: a new cluster also starts at a low feature level, and looks the same in the status.
         return "shards use all features of \(newest.version) once every node has answered their leaders"
     }
 }

@@ -1,9 +1,8 @@
 /// Prints a shard's progress whenever it changes.
 package struct ProgressLines {
     package let output: (String) -> Void
-    /// The last line of each shard.
+    /// The last line that was printed for each shard.
     package var lines: [String: String] = [:]
-    /// How many times in a row each shard's step has failed.
     private var failureCounts: [String: Int] = [:]
 
     private static let quietFailuresMax = 4

@@ -21,7 +21,7 @@ package enum StandardOutput {
     /// Sends all later lines to standard error.
     package static func reserveForData() { isReserved.store(true, ordering: .relaxed) }
 
-    /// `lines` includes its line feeds, also the final one.
+    /// Writes `lines`, which must already contain its line feeds, including the final one.
     package static func write(lines: String) {
         let events = lines.split(separator: "\n").compactMap { LogLine.json(String($0)) }
         put(events.isEmpty ? PrintableText.lines(lines) : events.joined(separator: "\n") + "\n")
@@ -42,7 +42,6 @@ package func printNow(_ text: String) {
     StandardOutput.put((LogLine.json(line) ?? PrintableText.line(line)) + "\n")
 }
 
-/// Prints one line to standard error.
 package func printWarning(_ line: String) {
     let text = LogLine.json(line, isWarning: true) ?? "decree: \(PrintableText.line(line))"
     OutputFile.tryWrite(Array((text + "\n").utf8), to: STDERR_FILENO)

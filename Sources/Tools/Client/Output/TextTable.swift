@@ -1,6 +1,5 @@
 import DecreeSharding
 
-/// Text in rows and columns. A cell may have several lines.
 package struct TextTable {
     private var rows: [[[String]]] = []
 

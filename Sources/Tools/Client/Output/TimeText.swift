@@ -42,7 +42,7 @@ package enum TimeText {
         let text = text.trimmingCharacters(in: .whitespacesAndNewlines).uppercased()
         let form: Regex<(Substring, Substring, Substring, Substring?, Substring?, Substring)> =
             /([0-9]{4}-[0-9]{2}-[0-9]{2})[T ]([0-9]{2}:[0-9]{2})(:[0-9]{2})?(?:[.,]([0-9]+))? ?([A-Z]*|[+-][0-9:]+)/
-        // Only in the output of `date` may UTC be the name of a local zone.
+        // Outside the output of `date`, read UTC as offset 0. Only in that output may it be the name of a different local zone.
         guard let match = (isoForm(ofDateOutput: text) ?? text.replacing("UTC", with: "Z")).wholeMatch(of: form),
             case let plain = "\(match.1)T\(match.2)\(match.3 ?? ":00")Z", let date = try? wholeSeconds.parse(plain),
             date.formatted(wholeSeconds) == plain

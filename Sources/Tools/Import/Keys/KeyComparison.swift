@@ -80,7 +80,7 @@ package struct KeyComparison {
                 actions[summary.key] = time == -2 ? .create : restoresOnlyMissing ? .keep : .overwrite
                 if time == summary.expiresAt ?? -1, !restoresOnlyMissing { withSameTTL.append(summary) }
             }
-            // A value that is too large for a dump counts as different.
+            // A value that is too large for `DUMP` counts as different.
             for case (let summary, .bulk(let payload)) in try ask("DUMP", of: withSameTTL) {
                 var digest = ValueDigest()
                 _ = try DumpPayload.read(payload, bytesMax: payload.count) { digest.add($0) }

@@ -13,7 +13,7 @@ package struct KeyPlan {
     var actions: [Key: Action] = [:]
     /// The number of the backup's keys that have expired since.
     var expiredCount = 0
-    /// The number of the cluster's keys that the backup lacks, but that are kept because it may be incomplete for their shard.
+    /// The number of keys that are missing from the backup, but are not deleted, because the backup of their shard may be incomplete.
     var uncoveredCount = 0
 
     package var isEmpty: Bool { actions.values.allSatisfy { $0 == .keep } }
@@ -36,7 +36,7 @@ package struct KeyPlan {
         return lines + [actions.isEmpty ? "no key matches" : "keys: " + counts.joined(separator: ", ")]
     }
 
-    /// A line for each of the first keys, and one for the rest.
+    /// Returns a line for each of the first `namesMax` keys, and one line that counts the rest.
     package static func lines(naming keys: [Key], as label: String) -> [String] {
         keys.prefix(namesMax).map { "\(label) \(text(of: $0))" } + (keys.count > namesMax ? ["\(label) \(keys.count - namesMax) more"] : [])
     }

@@ -14,18 +14,17 @@ package struct KeyWriter {
 
     /// How long to keep retrying while the cluster fails.
     package static let waitSeconds = 60
-    /// A draft's TTL, so that the draft of an interrupted run expires.
+    /// The TTL of the temporary key in which a large value is built, so that an interrupted run leaves nothing behind.
     private static let draftTTLMilliseconds = 600_000
     /// The size limit of a transaction, and of a batch of requests.
     private static let sizeMax = (elements: 1000, bytes: 256 << 10)
 
     private let target: ImportTarget
-    /// Whether to overwrite existing keys.
     private let replaces: Bool
     private let temporaryKeys: TemporaryKeyNames
     /// Performs the conditional writes. Nil if keys are written unconditionally.
     private let watched: WatchedWrites?
-    /// The databases in which the drafts of other runs have been deleted.
+    /// The databases in which this writer has already deleted the temporary keys of other runs.
     private var databasesWithoutOldDrafts: Set<Database> = []
     private var pendingWrites: [KeyWrite] = []
     private var pendingBytes = 0
@@ -37,7 +36,8 @@ package struct KeyWriter {
         watched = nil
     }
 
-    /// A writer that skips changed keys. It calls `changedKeys` just before each write, and again if a key changes after that.
+    /// Creates a writer that skips the keys that other clients have changed. It calls `changedKeys` just before each write, and again if a
+    /// key changes after that call.
     package init(_ target: ImportTarget, _ temporaryKeys: TemporaryKeyNames, leavingOut changedKeys: @escaping ChangedKeys) {
         self.target = target
         self.temporaryKeys = temporaryKeys
@@ -75,11 +75,11 @@ package struct KeyWriter {
         }
     }
 
-    /// Deletes the drafts that interrupted runs left. A run that is still building its draft notices the loss, and restarts that key.
+    /// Deletes the temporary keys (drafts) of interrupted runs. A run that is still building one notices the loss, and restarts that key.
     private mutating func deleteFormerDrafts(in database: Database) throws {
         guard databasesWithoutOldDrafts.insert(database).inserted else { return }
         try target.forEachPageOfKeys(in: database, pattern: Bytes(word: TemporaryKeyNames.draftPattern)) { [target, watched] names in
-            // Let the caller keep reading the cluster's log, which the nodes would otherwise discard.
+            // Call `changedKeys` only so that the caller keeps reading the cluster's log, which the nodes would otherwise discard.
             _ = try watched?.changedKeys([])
             if !names.isEmpty { try Self.requireNoErrors(try target.ask(names.map { Self.request("DEL", $0) }, in: database)) }
         }
@@ -112,7 +112,7 @@ package struct KeyWriter {
             if byteCount >= Self.sizeMax.bytes { try sendPart() }
         }
         try sendPart()
-        // A flush or another run may delete the draft. Only the fields that have expired may be missing.
+        // Check the draft's element count, since a flush or another run may have deleted the draft. Only expired fields may be missing.
         func requireWhole(_ count: Reply?) throws {
             guard count != .integer(Int64(digest.elementCount)) else { return }
             if case .integer(let count)? = count, count < digest.elementCount, try count >= value.digest(at: target.time()).elementCount {
@@ -129,12 +129,12 @@ package struct KeyWriter {
         // No replies mean that another client has written the key, so discard the draft.
         if watched != nil, replies.isEmpty { return _ = try send([Self.request("DEL", draft)]) }
         try requireWhole(replies.first)
-        // Delete the key only now: the count shows that the rename failed because the value expired, not because the draft was lost.
+        // If the rename failed, delete the key. The count check above shows that the value expired, and not that the draft was lost.
         if replaces, replies.last?.errorText != nil { _ = try sendAtomically([Self.request("DEL", Database.name(of: value.key))]) }
     }
 
-    /// The requests that rename a draft to its key. The TTL is set on the draft, so that an existing key that is not replaced keeps its
-    /// own. If that TTL has just run out, the rename fails.
+    /// Returns the requests that rename the temporary key `draft` to its final name. They set the TTL before the rename, so that an
+    /// existing key that is not replaced keeps its own TTL. If the TTL has just run out, the rename fails.
     private func renameRequests(_ draft: Bytes, to value: SavedValue) -> [[Bytes]] {
         let name = Database.name(of: value.key)
         let expiry = value.expiresAt.map { Self.request("PEXPIREAT", draft, Bytes(word: $0)) } ?? Self.request("PERSIST", draft)
@@ -154,7 +154,7 @@ package struct KeyWriter {
 
     @discardableResult static func requireNoErrors(_ replies: [Reply]) throws -> [Reply] {
         let errors = (replies + replies.flatMap(\.items)).lazy.compactMap(\.errorText)
-        // Renaming a value that has expired gives this error.
+        // Ignore "no such key", which only means that the value expired before its rename.
         guard let error = errors.first(where: { $0 != "ERR no such key" }) else { return replies }
         throw ExitFailure.unavailable("the cluster answers \(error). Some keys may be back already: run the command again to go on")
     }

@@ -12,7 +12,7 @@ package struct SavedValue {
     private let read: ChunkReader
     private var now: Int64
 
-    /// Nil if the key has expired by `now`, in milliseconds since 1970.
+    /// Creates the value. Nil if the key has expired by `now`, which is in milliseconds since 1970.
     package init?(_ key: Key, _ kind: KeyKind, expiresAt: UInt64?, now: Int64, read: @escaping ChunkReader) {
         guard expiresAt ?? .max > now else { return nil }
         self.key = key

@@ -12,7 +12,7 @@ struct KeyWrite {
 /// Writes keys only if no other client has written them: a compare-and-set (docs/internals/backups.md, "Undo"). `WATCH` covers the time
 /// from the check to the commit, so a transaction may be retried whatever its outcome was.
 struct WatchedWrites {
-    /// The most aborts of one transaction. Expiry and a change of shards can abort it too, but not repeatedly.
+    /// How often one transaction may be aborted before giving up. An expiry or a shard change can also abort it, but not repeatedly.
     private static let abortsMax = 20
 
     let target: ImportTarget

@@ -5,13 +5,12 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
-/// Finds a key's changes in a part of a node's log that can't be replayed, since no table precedes it. The commands are known, but a value
-/// is known only where the commands alone determine it: from a `SET`, a `DEL` or a flush, until a command that depends on the time or on
-/// another key.
+/// Finds a key's changes in a part of a node's log that can't be replayed, because no snapshot precedes it. All commands are listed, but
+/// the key's value is known only after a `SET`, a `DEL` or a flush, and until a command that depends on the time or on another key.
 struct ChangesWithoutReplay {
     private typealias Item = (write: LoggedWrites.Write, isCertain: Bool)
 
-    /// Larger collections are not tracked, since each write compares all elements.
+    /// The size of the largest collection whose value is tracked, since each write compares all elements.
     private static let elementsMax: UInt64 = 1000
 
     private let key: Key
@@ -30,7 +29,7 @@ struct ChangesWithoutReplay {
     mutating func list(_ log: BackupLog, through end: Slot, _ nodeNames: [NodeID: String], to output: HistoryOutput) throws -> Bool {
         var areAllKnown = true
         for (write, isCertain) in try items(in: log, through: end) {
-            // `rows` only ever holds a value without a TTL, so an expiry can't affect it.
+            // Ignore an expiry while the value is known, since only values without a TTL are tracked.
             if case .removeExpired = write.mutation, rows != nil { continue }
             var line = HistoryLine(write.mutation, of: key, in: table.name, from: write.origin, nodeNames)
             if write.mayBeAborted { line.commands.append("# unless WATCH has aborted it") }
@@ -54,7 +53,7 @@ struct ChangesWithoutReplay {
                 concernsKey($0.mutation) && $0.origin.slot > arrival?.origin.slot ?? .none && $0.origin.slot <= lastServed
             }
             guard let first = own.first else { return }
-            // Writes logged after the lock waited for this transaction, unless the transaction had to wait itself.
+            // Move the writes logged after the lock behind this transaction. Their order is uncertain, since it may have waited too.
             let count = items.reversed().prefix { $0.write.origin.slot > first.lockedAt ?? Slot(.max) }.count
             let waiting = items.suffix(count).map { ($0.write, false) }
             items.removeLast(count)
@@ -70,8 +69,8 @@ struct ChangesWithoutReplay {
         if case .write(let write) = mutation { write.operation.writes(key) } else { mutation.keys.all.contains(key) }
     }
 
-    /// When the key arrived in the shard, if the log shows that, and the last slot at which the shard served it. Flushes outside this range
-    /// did not affect the key.
+    /// Returns when the shard owned the key: the entry at which the key arrived, if the log has it, and the last slot at which the shard
+    /// served the key. Flushes outside this range did not affect the key.
     private func ownershipSpan(in log: BackupLog, _ refusals: RefusedCommandTable) throws -> (arrival: LoggedWrites.Write?, last: Slot) {
         let transfers = table.storedTable.keyTransfers
         let links = transfers.all.filter { !$0.isInitialRange && $0.keys.contains(key) }.map(\.link)

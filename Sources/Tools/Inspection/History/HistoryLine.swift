@@ -5,7 +5,6 @@ import DecreeRows
 import DecreeShardState
 import DecreeStorage
 
-/// One change of a key.
 struct HistoryLine {
     enum Cause: String {
         case command
@@ -31,7 +30,7 @@ struct HistoryLine {
     var value: KeyValue?
     /// The slot at which the command was applied, if known.
     var appliedAt: Slot?
-    /// Whether the command was already in the log when an earlier change took effect. A restore `--before` it may then be inexact.
+    /// Whether this command was already in the log when an earlier change took effect. If so, `restore --before` may be inexact for it.
     var hasWaited = false
 
     var name: CommandName { CommandName(shard: shard, slot, position: position) }

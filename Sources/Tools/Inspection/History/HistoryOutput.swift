@@ -13,11 +13,11 @@ final class HistoryOutput {
     private(set) var hasGaps = false
     private var format: any HistoryFormat
     private var buffer: Bytes = []
-    /// The pending line. Further writes of the same entry may still be merged into it.
+    /// The newest line, which is not printed yet, since further writes of the same entry may still be merged into it.
     private var pendingLine: HistoryLine?
     /// Whether the key is known not to have existed before `pendingLine`.
     private var wasAbsent = false
-    /// Where the last command before `pendingLine` took effect.
+    /// The shard and slot at which the last command before `pendingLine` took effect.
     private var lastEffect: (shard: String, slot: Slot)?
     private var lastCommand: (slot: Slot, hasWaited: Bool)?
 

@@ -70,7 +70,7 @@ package struct KeyHistory {
         for shard in way {
             guard let table = tables.first(where: { $0.table.name == shard })?.table, let replica = table.replica else {
                 let note = "this node lacks \(shard), and so the key's changes there: ask another node, or a continuous backup"
-                // This is not a gap if the shard was removed, since no node keeps its log.
+                // Report a gap only if the shard still exists. No node keeps the log of a removed shard.
                 if source.cluster?.shards.contains(where: { $0.name == shard }) == true {
                     output.note(gaps: [note])
                 } else {

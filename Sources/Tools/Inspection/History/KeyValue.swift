@@ -32,7 +32,7 @@ struct ElementChanges {
     /// Whether the collection is new, so that `added` has all its elements.
     var isWhole = false
 
-    /// The changes without the elements that are both added and removed, as happens to those that a list shifts.
+    /// These changes without the elements that were both removed and added, such as those that only shifted within a list.
     var net: ElementChanges {
         guard !added.isEmpty, !removed.isEmpty else { return self }
         return ElementChanges(added: Self.subtract(removed, from: added), removed: Self.subtract(added, from: removed), isWhole: isWhole)

@@ -4,7 +4,7 @@ import DecreeRows
 import DecreeShardState
 import DecreeStorage
 
-/// Finds a key's changes in one shard by replaying its log on a table that the log continues.
+/// Finds a key's changes in one shard, by replaying the shard's log on a snapshot.
 final class ReplayedChanges {
     private let key: Key
     private let shard: String
@@ -24,16 +24,16 @@ final class ReplayedChanges {
         tracker = ValueTracker(key)
     }
 
-    /// Prints the changes. Pass `commits` if this log ends the history: long commands are then finished, and those cross-shard transactions
-    /// are committed.
+    /// Replays the log, and prints the key's changes. For the last log of the history, pass `commits`: those cross-shard transactions are
+    /// then committed at the end, and multi-step commands are finished.
     func list(_ log: BackupLog, in replay: ScratchReplay, snapshotTime: UInt64? = nil, committing commits: [TransactionID: [PreparedSlot]]?)
         throws
     {
         let (slot, stamp, _) = try replay.table.appliedPosition()
-        // After a gap, the table of a restored cluster may have a stamp from before the gap.
+        // After a gap in the history, prefer the snapshot's time. A restored cluster's table may have a timestamp from before the gap.
         let time = (output.hasBegun ? snapshotTime : nil) ?? stamp.rawValue
         var first = overlapEndSlot == nil ? HistoryLine(shard: shard, slot: slot, time: time, cause: .snapshot) : nil
-        // A shard that will receive the key from another one starts empty, which says nothing about the key.
+        // Omit the initial state of a shard that starts empty and receives the key later. It would wrongly show the key as absent.
         if slot == .none, output.hasBegun { first = nil }
         var observer = BackupTable.ReplayObserver()
         observer.tracer = KeyChangeTracer(key) { [self] change, rows in
@@ -47,7 +47,7 @@ final class ReplayedChanges {
         guard let commits, try StoredTable(path: replay.table.path).mayHaveUnfinishedWrite(key) else { return }
         try replay.table.settleAllButUndecidedTransactions(committing: commits, observer)
         guard try StoredTable(path: replay.table.path).mayHaveUnfinishedWrite(key) else { return }
-        // Any log of a busy key ends like this, so it does not count as a gap.
+        // Add a note, but don't count it as a gap, since the log of any busy key ends in the middle of a transaction.
         output.notes.append("a transaction across shards holds the key where the log of \(shard) ends: its change is not listed")
     }
 
@@ -56,7 +56,7 @@ final class ReplayedChanges {
         var line = HistoryLine(change.mutation, of: key, in: shard, from: change.origin, nodeNames)
         line.value = value
         line.appliedAt = change.appliedAt
-        // The key was gone from its expiry time on, whichever entry removes the row. A clock reset moves that time.
+        // Report the expiry at the key's expiry time, not when an entry removed the row. Skip that if a clock reset has moved the time.
         if let expiresAt, expiresAt <= change.timeMilliseconds, value.expiresAt ?? .max > change.timeMilliseconds {
             try output.add(HistoryLine(shard: shard, slot: line.slot, time: min(expiresAt, line.time), cause: .expired, value: KeyValue()))
         }

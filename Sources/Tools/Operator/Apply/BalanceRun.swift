@@ -34,8 +34,8 @@ package struct BalanceRun {
         }
     }
 
-    /// Writes the advice into the file, and applies it. The file must match the running cluster: any other would have an operator's
-    /// unapplied changes, or would revert applied ones.
+    /// Writes the advice into the cluster file, and applies the file. The file must match the running cluster, or else this would also
+    /// apply an operator's pending edits, or revert applied ones.
     package mutating func apply(waitSeconds: Int) throws(ExitFailure) {
         failedSplit = nil
         try carryOutAdvice(waitSeconds: waitSeconds)
@@ -50,10 +50,10 @@ package struct BalanceRun {
         }
         if let unfinished = change.map.former.change {
             try change.run()
-            // Files shrink only minutes after a split, so the advice right after one would be to split again.
+            // Give no new advice right after a split: files shrink only minutes later, so the advice would be to split again.
             let isOfShards = unfinished.contains("shards/")
             if !nodesToDrain.isEmpty || shardsToSplit.isEmpty && !isOfShards { return try carryOutAdvice(waitSeconds: waitSeconds) }
-            // The unfinished change may come from an earlier run of this same command, which must not split its shards again.
+            // Skip the shards that the unfinished change split, since it may come from an earlier run of this same command.
             let changed = unfinished.split { $0 == "," || $0 == " " }
             let left = shardsToSplit.filter { !changed.contains("shards/\($0)") }
             guard !left.isEmpty else { return }
@@ -84,7 +84,7 @@ package struct BalanceRun {
             && [file, file.deletingLastPathComponent()].allSatisfy { FileManager.default.isWritableFile(atPath: $0.path) }
     }
 
-    /// The cluster file and the status of its nodes. A read-only file lacks the edits of earlier runs, so the map's rows are used instead.
+    /// Returns the cluster file and its nodes' status. A read-only file lacks the edits of earlier runs, so the map's copy is used instead.
     private func currentFileAndStatus() throws(ExitFailure) -> (file: ParsedFile, status: ClusterStatus) {
         let file = try ParsedFile(path: path)
         let addresses = try MapChange.currentAddresses(access, file.cluster, path)
@@ -165,7 +165,7 @@ package struct BalanceRun {
         do throws(QueryError) { reply = try status.ask(leader, ["MIDDLE", name], access, seconds: 60) } catch {
             throw .unavailable(error.reason)
         }
-        // The file may name a delimiter that the nodes do not know yet.
+        // Validate the leader's split key, since the file may define a key-family delimiter that the nodes do not know yet.
         guard case .bulk(let key) = reply, case let middle = cluster.settings.families.start(of: key), shard.keys.contains(middle),
             middle != shard.keys.lower
         else { throw .configuration("\(leader) has other keys or families for \(name) than the file: run decree apply first") }

@@ -2,8 +2,8 @@ import DecreePaxos
 package import DecreeSharding
 package import DecreeStatus
 
-/// Delays a new map until the shards that it moves to other nodes have bootstrapped. A group takes the map's nodes as its first members. It
-/// would never bootstrap with an empty replica next to restored ones, or with a replica on another node.
+/// Delays writing a new map until the shards that it moves to other nodes have bootstrapped. A shard takes its first members from the map,
+/// and would never bootstrap if these included an empty replica beside restored ones, or a replica on another node.
 package struct BootstrapGate {
     private let running: ClusterDescription
     private let moves: [(shard: ShardDescription, leaving: [String])]
@@ -26,7 +26,7 @@ package struct BootstrapGate {
         }
     }
 
-    /// Whether the shard has bootstrapped. As an exception, a shard that still waits for its keys may move off a lost node.
+    /// Whether the shard's replicas may move: it has bootstrapped, or it still waits for its keys and is only leaving a lost node.
     private func mayMove(_ shard: ShardDescription, awayFrom leaving: [String], _ status: ClusterStatus) -> Bool {
         let replicas = status.replicas(of: shard.name)
         if replicas.contains(where: { $0.replica.role != "unborn" }) { return true }

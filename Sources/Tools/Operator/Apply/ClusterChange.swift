@@ -19,8 +19,8 @@ package struct ClusterChange {
     private static let pollMilliseconds: UInt32 = 300
     private static let electionSecondsMax: Int = 10
 
-    /// `access` needs an endpoint only if no node is at its address in the file yet. `waitSeconds` is the timeout for a move without
-    /// progress. With `epoch`, the map has to be at that epoch.
+    /// `access` needs an endpoint only if no node listens yet at the address that the file gives it. `waitSeconds` is the timeout for a
+    /// move that makes no progress. If `epoch` is set, the map must be at that epoch.
     package init(configurationPath: String, access: NodeAccess, epoch: Int?, waitSeconds: Int) throws(ExitFailure) {
         try self.init(
             try ParsedFile(path: configurationPath), path: configurationPath, access: access, epoch: epoch, waitSeconds: waitSeconds)
@@ -42,7 +42,7 @@ package struct ClusterChange {
         try checkPlan(status)
         // New nodes can join only once the map has them.
         if let blocker = missingMajority(status, among: map.running) { throw .unavailable(blocker) }
-        // A new shard is created on its target nodes, and needs no move.
+        // Leave out new shards, which are created directly on their target nodes.
         let known = Set(map.running.shards.map(\.name))
         let moves = changes.moves(status).filter { known.contains($0.shard) || !$0.currentMembers.isEmpty }
         let leaders = changes.leaderMoves(status).map { "\($0.shard): \($0.line)" }
@@ -116,8 +116,8 @@ package struct ClusterChange {
 
     // MARK: Before anything is changed
 
-    /// The status, once pending elections have settled. A change may have to wait for an earlier key move, which only a leader reports.
-    /// During an election, that move would look as if it had not begun.
+    /// Returns the cluster's status once pending elections have ended. A change may have to wait for an earlier split or merge, which only
+    /// a leader reports. During an election, it would look as if it had not begun.
     private func statusAfterElections() throws(ExitFailure) -> ClusterStatus {
         let deadline = Deadline(Double(min(waitSeconds, Self.electionSecondsMax)))
         while true {
@@ -158,7 +158,7 @@ package struct ClusterChange {
         }
     }
 
-    /// The unfinished split that has to end before `shard` can be added, since the source of `shard` must first receive its own keys.
+    /// Returns the unfinished split, if any, that creates the source of the new `shard`. The source must get its keys before it is split.
     private func awaitedSplit(before shard: ShardDescription, _ status: ClusterStatus) -> KeyMove? {
         guard !map.running.shards.contains(where: { $0.id == shard.id }) else { return nil }
         return cluster.shards.first { $0.id == shard.source }.flatMap { KeyMove(splitOff: $0, of: cluster, status) }
@@ -178,14 +178,14 @@ package struct ClusterChange {
         }
     }
 
-    /// A shard's members before a move. Nil if they do not change, or if it has none yet. Without a leader it uses the known voters, so
-    /// that an election does not let a move skip the checks.
+    /// Returns the shard's members before `move`. Nil if it has none yet, or if they do not change. Without a leader, it returns the last
+    /// known voters, so that the move is checked even during an election.
     private func formerMembers(in move: ReplicaMove, _ status: ClusterStatus) -> [String]? {
         let members = move.currentMembers.isEmpty ? status.voters(of: move.shard) ?? [] : move.currentMembers
         return members.isEmpty || Set(members) == Set(move.wanted) ? nil : members
     }
 
-    /// Why a move would cost a shard its majority, or nil. Only the nodes in `known` have to answer.
+    /// Returns a message if a replica move would leave a shard without a reachable majority. Nodes not in `known` count as reachable.
     private func missingMajority(_ status: ClusterStatus, among known: ClusterDescription) -> String? {
         for move in changes.moves(status) where formerMembers(in: move, status) != nil {
             let unreachable = move.wanted.filter { !status.answers($0) && known.node(named: $0) != nil }
@@ -198,7 +198,7 @@ package struct ClusterChange {
 
     // MARK: Steps
 
-    /// Moves the map's replicas off the nodes that are being removed. This comes first, since the others stop talking to a removed node.
+    /// Moves the map's replicas off the nodes that are being removed. This must come first, since nodes stop talking to a removed node.
     private mutating func moveMapFromRemovedNodes() throws(ExitFailure) {
         let map = map
         let removedNodes = removedNodes
@@ -210,8 +210,8 @@ package struct ClusterChange {
         }
     }
 
-    /// Cancels the splits of removed shards. It runs before the map is written, since nodes with the new map seek the keys only in the
-    /// source.
+    /// Cancels the unfinished splits into shards that are being removed. This must precede writing the map, since nodes with the new map
+    /// look for those keys only in the source shard.
     private func cancelSplits() throws(ExitFailure) {
         try map.wait { () throws(ExitFailure) in
             let status = map.status()

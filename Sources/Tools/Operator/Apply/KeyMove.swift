@@ -6,21 +6,21 @@ package struct KeyMove: Hashable, Sendable {
     package let receiver: String
     package let source: String
     package let isMerge: Bool
-    /// The source's leader, if it is known. It moves the keys.
+    /// The leader of the source shard, which carries out the move. Nil if it is unknown.
     package let leader: String?
-    /// Whether the leader reports the move. False if it has not begun, or if the source has no leader or a new one that has not read its
-    /// table yet.
+    /// Whether the source shard's leader reports this move. False if the move has not begun, if there is no leader, or if a new leader has
+    /// not read its table yet.
     let isReported: Bool
     private let keys: String
 
-    /// The move that gives a split-off shard its keys. Nil if the shard has its keys.
+    /// Creates the move of keys into `shard`, which is split off from another shard. Nil if `shard` already has its keys.
     package init?(splitOff shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
         guard let source = shard.source.flatMap({ cluster.history[$0] }), !source.isRemoved else { return nil }
         let keys = cluster.history.isTarget(shard) ? cluster.history.firstRange(of: shard) : shard.keys
         self.init(keys, from: source.name, to: shard.name, isMerge: false, status)
     }
 
-    /// The move that merges a shard into its target. Nil if it has no target, or has given all its keys away.
+    /// Creates the move that merges `shard` into its target. Nil if `shard` has no target, or has already handed over all its keys.
     package init?(merging shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
         guard let target = cluster.history.target(of: shard) else { return nil }
         self.init(shard.keys, from: shard.name, to: target.name, isMerge: true, status)
@@ -38,10 +38,10 @@ package struct KeyMove: Hashable, Sendable {
         self.keys = keys.text
     }
 
-    /// The shard whose line in the cluster file asks for the move.
+    /// The shard whose entry in the cluster file requests this move.
     package var shard: String { isMerge ? source : receiver }
 
-    /// The move's line in the plan.
+    /// The line that describes this move in the plan of `decree apply`.
     package var description: String {
         (isMerge ? "\(source): gives its keys, \(keys), to \(receiver)" : "\(receiver): gets its keys, \(keys), from \(source)")
             + "; both serve meanwhile"

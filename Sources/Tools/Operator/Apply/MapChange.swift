@@ -36,7 +36,7 @@ struct MapChange {
         var present: [String: Address] = [:]
         var endpointFailure: ExitFailure?
         do throws(ExitFailure) { present = try Self.currentAddresses(access, given.cluster, path) } catch {
-            // An interrupted run may have moved the endpoint's node already.
+            // Tolerate an unreachable endpoint, since an interrupted run may have already given its node a new address.
             guard error.isUnavailable else { throw error }
             endpointFailure = error
         }
@@ -68,7 +68,7 @@ struct MapChange {
         let isInMap =
             former.rows == file.rows && status.newestMap?.isRecovered != true
             && (former.change != nil || effects.values.allSatisfy { $0 == .same })
-        // After the map was lost, a node may have a higher epoch than the new map.
+        // Take the highest known epoch. If the map was lost and recreated, a node may remember a higher epoch than the map has.
         let newestEpoch = max(former.epoch, status.newestMap?.epoch ?? 0)
         let keys = file.rows.keys(changedSince: former.rows)
         let subject = keys.isEmpty ? "the nodes' own files" : keys.prefix(8).joined(separator: ", ") + (keys.count > 8 ? " and more" : "")
@@ -101,17 +101,17 @@ struct MapChange {
 
     func run() throws(ExitFailure) {
         guard next.change != nil else { return }
-        // The map is written only if every restart is possible now.
+        // Before writing the map, wait until each node that needs a restart can be restarted safely.
         for name in names(.restart) { try wait { status().blocker(toRestartOf: name) } }
         let json = JSONText.of(next)
         if next != former { _ = try Self.askMap(["SET", "\(former.epoch)", json], access, seconds: waitSeconds, status: status) }
-        // Push the map to the nodes now. They poll it every second, but its new addresses could disconnect them before their next poll.
+        // Push the map to the nodes now. They poll for it every second, but its new addresses could disconnect them before their next poll.
         let before = status()
         for node in file.cluster.nodes { _ = try sendMapTake(node.name, [json], before) }
         var current = status()
         for name in file.cluster.nodes.map(\.name) {
             if try deliver(json, to: name, &current) { continue }
-            // A broken tunnel looks as if all nodes were down. Skipping them all would make them restart simultaneously after the change.
+            // Wait until some node answers. With a broken tunnel all nodes look down, and if all were skipped, they would restart at once.
             try wait {
                 current = status()
                 return current.nodes.contains { $0.status != nil } ? nil : "no node answers any more: run this again"
@@ -162,7 +162,7 @@ struct MapChange {
         }
     }
 
-    /// Asks a node what effect the file would have on it. Nil if the node does not answer.
+    /// Asks a node what effect the new cluster file would have on it. Nil if the node does not answer.
     private static func effect(
         of file: ParsedFile, _ path: String, on node: String, _ status: ClusterStatus, _ access: NodeAccess
     ) throws(ExitFailure) -> ClusterFileEffect? {
@@ -243,7 +243,7 @@ struct MapChange {
 }
 
 extension ClusterStatus {
-    /// Why a shard would stop serving while this node restarts. Nil if none would, or if that is unavoidable, with fewer than three voters.
+    /// Why `node` must not restart now: it does not answer, or a shard would lose its majority since other voters are down. Otherwise nil.
     fileprivate func blocker(toRestartOf node: String) -> String? {
         guard let shards = nodes.first(where: { $0.name == node })?.status?.shards else { return "\(node) does not answer" }
         for shard in shards where shard.voters.contains(node) {

@@ -25,12 +25,12 @@ package struct NodeDrain {
         func list(_ ids: [NodeID]) -> String { "[\(ids.compactMap { cluster.node($0)?.name }.joined(separator: ", "))]" }
         var placement = ReplicaPlacement(cluster.nodes.filter { !$0.isDrained && !leaving.contains($0.id) })
         for shard in cluster.shards { placement.countReplicas(cluster.nodes(of: shard)) }
-        // The line of a removed shard stays in the file, and must not name a node that is gone.
+        // Include removed shards: their lines stay in the file, and must not name a node that is gone.
         for shard in cluster.shards + cluster.removedShards where cluster.nodes(of: shard).contains(where: leaving.contains) {
             let present = cluster.nodes(of: shard)
             let kept = present.filter { !leaving.contains($0) }
             let next = placement.choose(present.count, leader: nil, witnesses: kept, keeping: kept)
-            // A new replica takes the role of one that leaves.
+            // Each new replica takes over the role (witness or full replica) of one that leaves.
             let new = next.filter { !kept.contains($0) }
             let witnesses = shard.witnesses.filter(kept.contains) + new.prefix(shard.witnesses.count(where: leaving.contains))
             let losesLeader = shard.preferredLeader.map(leaving.contains) ?? false

@@ -14,7 +14,7 @@ package struct ReadsChange {
     /// One line for each read mode that some shard changes to.
     package var plan: [String] {
         let former = Dictionary(running.shards.map { ($0.id, running.reads(of: $0)) }) { $1 }
-        // A shard that is split off does not inherit the `reads` of its source, so the split may change it for those keys.
+        // Compare a split-off shard with its source. It does not inherit the source's `reads` setting, so its keys' read mode may change.
         let changed: [ShardDescription] = next.shards.filter { shard in
             (former[shard.id] ?? shard.source.flatMap { former[$0] } ?? running.settings.reads) != next.reads(of: shard)
         }

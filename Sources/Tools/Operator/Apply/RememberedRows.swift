@@ -2,9 +2,9 @@ package import DecreeClusterFile
 import DecreePaxos
 package import DecreeSharding
 
-/// Adds to an operator's cluster file what only the running cluster knows (`ClusterRows.remembered`).
+/// Adds to an operator's cluster file the settings that only the running cluster knows (`ClusterRows.remembered`).
 package enum RememberedRows {
-    /// Returns the file with those rows. It is idempotent: the result is the same if the cluster already runs with it.
+    /// Returns `file` with the remembered settings of `running` added. The result is the same if the cluster already runs with it.
     package static func add(of running: ClusterDescription, to file: ParsedFile, name: String) throws(ExitFailure) -> ParsedFile {
         var rows = file.rows
         let known = Dictionary((running.shards + running.removedShards).map { ($0.id, $0) }) { $1 }
@@ -12,7 +12,7 @@ package enum RememberedRows {
         let added: [String] = all.filter { shard in
             known[shard.id]?.isAdded ?? (shard.source == nil && !running.owners.contains { $0.keys.overlaps(shard.keys) })
         }.map(\.name)
-        // Omit `settings/added` if the file has none of the cluster's shards, so that such a file is still refused.
+        // If the file has none of the cluster's shards, don't mark its shards as added, so that the file is still refused.
         rows.set("settings/added", to: added.isEmpty || !all.contains { known[$0.id] != nil } ? nil : "[\(added.joined(separator: ", "))]")
         rows.set("settings/placed", to: nil)
         let fresh = try rows.cluster(source: name)

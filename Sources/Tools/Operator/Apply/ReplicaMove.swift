@@ -10,14 +10,14 @@ package struct ReplicaMove: Hashable, Sendable {
         case addWitness(on: String)
         /// The group no longer needs the node's replica, so its files can be deleted.
         case removeReplica(on: String)
-        /// The leader has to be asked for the new membership. A leader soon drops the request, so each round repeats it.
+        /// Ask the leader to change the shard's members. A leader soon forgets the request, so each round repeats it.
         case setMembers(leader: String)
         /// Nothing can be done at the moment. The text says why.
         case wait(String)
     }
 
     package let shard: String
-    /// Where the replicas are to be, in the cluster file's order.
+    /// The nodes that should have the shard's replicas, in the cluster file's order.
     package let wanted: [String]
     /// The members to ask the leader for. They differ from `wanted` while a member changes its role.
     package let next: [String]
@@ -27,7 +27,7 @@ package struct ReplicaMove: Hashable, Sendable {
     package let currentMembers: [String]
     /// How many bytes a new replica has to copy. 0 if that is unknown.
     package let byteCount: UInt64
-    /// Empty once the shard is where it should be.
+    /// The remaining steps. Empty once the shard's replicas are on the wanted nodes.
     package let steps: [Step]
 
     package init(_ shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
@@ -68,9 +68,9 @@ package struct ReplicaMove: Hashable, Sendable {
             ? status.membersLackingConfiguration(view).prefix(1).map { .wait("\($0) has yet to store who the members are") } : open
     }
 
-    /// The members to ask for next. A replica can't switch between witness and full replica, so a member that changes its role leaves the
-    /// group and returns as a new replica, one member at a time. Witnesses go first, and full replicas stay meanwhile, so that the shard
-    /// keeps as many tables as it can.
+    /// Returns the members to request from the leader next. A replica can't switch between witness and full replica, so a member that
+    /// changes its role leaves the group and returns as a new replica, one member at a time. Witnesses change first, while all full
+    /// replicas stay, so that the shard keeps as many copies of its data as possible.
     private static func nextMembers(
         after members: [StatusDocument.GroupMember], wanted: [String], witnesses: [String], answers: (String) -> Bool
     ) -> [String] {
@@ -91,7 +91,7 @@ package struct ReplicaMove: Hashable, Sendable {
             return isWitness ? .addWitness(on: node) : .addReplica(on: node)
         }
         guard replica.hasKeys != isWitness else { return cleanup(node, shard, status, isStored: isStored) }
-        // A former member's replica can't rejoin. An empty one replaces it.
+        // A former member's replica can't rejoin the group, so remove it. An empty replica is added afterwards.
         return replica.isDispensable == true && replica.chosenUpTo > 0 ? removal(from: node, isStored: isStored) : nil
     }
 
@@ -108,7 +108,7 @@ package struct ReplicaMove: Hashable, Sendable {
         isStored ? .removeReplica(on: node) : .wait("\(node) keeps its replica until most members have the whole log")
     }
 
-    /// The move's line in the plan.
+    /// The line that describes this move in the plan of `decree apply`.
     package var description: String {
         guard !currentMembers.isEmpty else { return "\(shard): has no leader at the moment, so its current replicas are unknown" }
         let before = currentMembers.map { currentWitnesses.contains($0) ? "\($0) (witness)" : $0 }
@@ -127,12 +127,12 @@ package struct ReplicaMove: Hashable, Sendable {
 }
 
 extension ClusterStatus {
-    /// Whether a majority of the voters has all slots that earlier members voted on. Only then could the group recover without the files of
-    /// former members.
+    /// Whether a majority of the current voters has stored every slot that former members voted on. Only then can the group recover without
+    /// the former members' files.
     func storesWholeLog(_ leader: StatusDocument.Shard, shard: String) -> Bool {
         let voters = (leader.members ?? []).filter(\.isVoter)
         let complete = voters.filter { replica(of: shard, on: $0.node)?.hasStoredConfiguration(of: leader) == true }
-        // A new witness lacks the older slots, so it can't pass them on to a full replica.
+        // With witnesses, require this of every full replica: a new witness lacks the older slots, so it can't pass them on.
         if voters.contains(where: \.isWitness), !voters.allSatisfy({ $0.isWitness || complete.contains($0) }) { return false }
         return complete.count > voters.count / 2
     }
@@ -140,7 +140,7 @@ extension ClusterStatus {
     /// The running voters that have not stored the leader's configuration. After a restart or failover they would need former members.
     func membersLackingConfiguration(_ leader: StatusDocument.Shard) -> [String] {
         (leader.members ?? []).filter { member in
-            // A member that has lost its directory learns nothing until it is replaced.
+            // Skip a member that has lost its directory, since it receives no entries until it is replaced.
             guard let own = replica(of: leader.name, on: member.node), own.incarnation == member.incarnation, own.role != "stranger"
             else { return false }
             return member.isVoter && !own.hasStoredConfiguration(of: leader)

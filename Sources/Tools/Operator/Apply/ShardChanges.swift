@@ -10,9 +10,9 @@ package struct ShardChanges {
     package typealias SendCommand = (_ node: String, _ arguments: [String], _ seconds: Int) -> Result<Reply, QueryError>
 
     package struct Round {
-        /// The shards that the round has worked on.
+        /// The names of the shards that this round worked on.
         package let shards: [String]
-        /// Whether any of them has made progress.
+        /// Whether any of those shards made progress in this round.
         package let hasProgress: Bool
     }
 
@@ -20,7 +20,7 @@ package struct ShardChanges {
     private var progress: ProgressLines
     /// Why each shard was blocked in the last round. Most causes are transient, so only one that repeats is printed.
     private var blockers: [String: String] = [:]
-    /// When each shard's count of copied keys was last printed.
+    /// For each shard, the second at which its number of copied keys was last printed.
     private var keyCountPrintedAt: [String: Int] = [:]
     /// The `[shard, node]` pairs for which the node is known to have deleted its replica of a removed shard.
     private var deletedReplicas: Set<[String]> = []
@@ -41,7 +41,7 @@ package struct ShardChanges {
     package mutating func advance(_ status: ClusterStatus, at second: Int, ask: SendCommand) -> Round? {
         addFirstReplicas(status, ask)
         let keyMoves = keyMoves(status)
-        // A shard's replicas do not move while its keys do.
+        // Don't move the replicas of a shard that is being split or merged.
         let splitting = Set(keyMoves.flatMap { [$0.receiver, $0.source] })
         let moves = moves(status).filter { !splitting.contains($0.shard) }
         let busy = splitting.union(moves.map(\.shard))
@@ -59,7 +59,7 @@ package struct ShardChanges {
             shards: keyMoves.map(\.shard) + current.map(\.shard) + leaders.map(\.shard) + removals, hasProgress: progress.lines != before)
     }
 
-    /// Takes the next steps that move the map's replicas off these nodes. Returns false once they have moved.
+    /// Takes the next steps to move the map's replicas off the nodes in `removed`. Returns false if no steps are left.
     mutating func moveMap(of running: ClusterDescription, awayFrom removed: [String], _ status: ClusterStatus, ask: SendCommand) -> Bool {
         let move = ReplicaMove(mapGroup(among: running.nodes.filter { !removed.contains($0.name) }, status), of: running, status)
         guard !move.steps.isEmpty else { return false }
@@ -69,7 +69,7 @@ package struct ShardChanges {
 
     // MARK: What is left to do
 
-    /// The pending key moves, in an order in which they can finish. A shard gets its own keys first, and then the adjacent ones.
+    /// Returns the pending splits and merges, in an order in which they can finish: a shard receives its own keys before merged ones.
     package func keyMoves(_ status: ClusterStatus) -> [KeyMove] {
         let splits = cluster.shards.compactMap { KeyMove(splitOff: $0, of: cluster, status) }
         let merges = cluster.shards.compactMap { KeyMove(merging: $0, of: cluster, status) }
@@ -84,7 +84,7 @@ package struct ShardChanges {
         }
     }
 
-    /// The wanted replicas of the map's group. It leaves out unreachable nodes that are not voters yet, so that it does not wait for them.
+    /// Returns where the map's replicas should be. Unreachable nodes that are not voters yet are left out, so that nothing waits for them.
     private func mapGroup(among nodes: [NodeDescription], _ status: ClusterStatus) -> ShardDescription {
         let voters = status.mapVoters
         return ClusterDescription.map(among: nodes.filter { status.answers($0.name) || voters.contains($0.name) })
@@ -92,8 +92,8 @@ package struct ShardChanges {
 
     private static let handoverDelaySecondsMax = 5
 
-    /// The handovers to wait for. A leader hands over on its own to a preferred node that runs and keeps up, unless that node's disk is
-    /// slow or the leader is backing off from it.
+    /// Returns the leadership handovers to wait for. A leader hands over by itself to a preferred node that is running and caught up,
+    /// unless that node's disk is slow, or the leader is backing off from it.
     func leaderMoves(_ status: ClusterStatus) -> [(shard: String, line: String)] {
         cluster.shards.compactMap { shard in
             guard let wanted = shard.preferredLeader.flatMap({ cluster.node($0)?.name }), status.answers(wanted),
@@ -125,8 +125,8 @@ package struct ShardChanges {
         }
     }
 
-    /// Creates the missing replicas of new shards. A new shard waits for all its first members, and a node that was assigned to the shard
-    /// only after learning of it has no replica yet.
+    /// Creates the missing replicas of new shards, which can't start until all their first members exist. A node lacks its replica if it
+    /// learned of the shard before it was assigned to it.
     private func addFirstReplicas(_ status: ClusterStatus, _ ask: SendCommand) {
         for shard in cluster.shards where (shard.source != nil || shard.isAdded) && status.leader(of: shard.name) == nil {
             for node in cluster.nodes(of: shard).compactMap({ cluster.node($0) })

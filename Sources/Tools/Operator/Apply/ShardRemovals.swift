@@ -3,13 +3,13 @@ package import DecreeRESP
 package import DecreeSharding
 package import DecreeStatus
 
-/// The shards that a cluster file marks as removed, but the running nodes still have. The map may drop one only once it can have no keys.
+/// The shards that the cluster file marks as removed, but that the nodes still run. The map may drop a shard only once it has no keys.
 package struct ShardRemovals {
     private let running: ClusterDescription
     /// Whether `running` comes from one node's file, because no change has been written into the map yet.
     private let isFromNodeFile: Bool
     private let shards: [ShardDescription]
-    /// Merged shards that `running` has removed already.
+    /// The merged shards that the running configuration already marks as removed.
     private let alreadyRemovedShards: [ShardDescription]
 
     package init(from running: ClusterDescription, isFromNodeFile: Bool = false, to next: ClusterDescription) {
@@ -25,12 +25,12 @@ package struct ShardRemovals {
         }
     }
 
-    /// Why a merged shard can't be removed yet. Nil if all can.
+    /// Why one of the merged shards can't be removed yet. Nil if all of them can be removed.
     package func blocker(_ status: ClusterStatus) -> String? {
-        // `running` may be the edited file of a node that has no replica of the shard.
+        // Check these shards too: `running` may come from an edited file, on a node that has no replica of the shard.
         for shard in alreadyRemovedShards {
             guard let move = KeyMove(merging: shard, of: running, status) else { continue }
-            // Without a leader, a replica is a leftover only if the map has removed it.
+            // If the shard has no leader and the map has removed it, its remaining replicas are only leftovers, so skip it.
             guard move.leader != nil || isFromNodeFile && status.voters(of: shard.name) != nil else { continue }
             return "\(shard.name) still runs, and does not say that it is merged: take its removed: out of the nodes' files"
         }
@@ -41,7 +41,7 @@ package struct ShardRemovals {
         return awaitedMoves(status).first.map { "keys have yet to move from \($0.source) to \($0.receiver): \(advice)" }
     }
 
-    /// For each merged shard, the first move that has to end before its removal.
+    /// Returns, for each merged shard, the first unfinished split or merge that must end before the shard can be removed.
     func awaitedMoves(_ status: ClusterStatus) -> [KeyMove] {
         shards.filter { !$0.isSplitCancelled }.compactMap(runningShardWithSameTarget).compactMap { known in
             let receivers = [known] + running.history.receivers(of: known)
@@ -55,7 +55,7 @@ package struct ShardRemovals {
         running.shards.first { $0.id == shard.id && $0.target == shard.target }
     }
 
-    /// Why a merged shard can't be deleted yet, or nil. The wait takes seconds, unless another shard in one of its transactions is down.
+    /// Why a merged shard can't be deleted yet, or nil. This lasts only seconds, unless a shard that it shared a transaction with is down.
     package func waitReason(_ status: ClusterStatus) -> String? {
         for name in shards.filter({ !$0.isSplitCancelled }).map(\.name) {
             let moves = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []
@@ -69,7 +69,7 @@ package struct ShardRemovals {
     package func cancelSplits(_ status: ClusterStatus, ask: (String, [String], Int) -> Result<Reply, QueryError>) -> (
         shard: String, error: QueryError
     )? {
-        // Skip a split whose source is cancelled too: a shard that never gets its keys passes none on.
+        // Skip a split if the split that creates its source shard is cancelled too. That source never gets keys to pass on.
         for shard in shards where shard.isSplitCancelled && running.history[shard.id] != nil {
             guard let source = shard.source.flatMap({ running.history[$0] }),
                 !shards.contains(where: { $0.id == source.id && $0.isSplitCancelled })

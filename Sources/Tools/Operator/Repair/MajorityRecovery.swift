@@ -14,7 +14,7 @@ package struct MajorityRecovery {
     private let otherNodes: [String]
 
     private static let listedShardsMax: Int = 24
-    /// How long to wait until the node serves. After a restart it raises its shards' feature level only a moment after their elections.
+    /// How long to wait for the restarted node to serve. It first has to hold elections, and then raise its shards' feature level.
     private static let servingTimeoutSeconds: Double = 60
 
     /// Throws unless the node at the endpoint is the only one with data, and has every shard.
@@ -52,7 +52,7 @@ package struct MajorityRecovery {
         if let stopped = survivor.shards.first(where: { $0.stoppedByDamage != nil }) {
             throw .configuration("\(survivor.node) has stopped its damaged replica of \(stopped.name): \(stopped.stoppedByDamage ?? "")")
         }
-        // Exempt the shards of a split or merge: only their tables show whether they have keys.
+        // Don't require keys of shards in a split or a merge, since only their tables show whether they should have any.
         let cluster = try? MapChange.cluster(of: survivor.node, status, access)
         let moving = (cluster?.shards ?? []).filter { $0.source != nil || $0.target != nil }.map(\.name)
         let lacking: [String] = survivor.shards.filter { !$0.hasKeys || $0.role == "stranger" && $0.appliedUpTo == 0 }.map(\.name)
@@ -60,7 +60,7 @@ package struct MajorityRecovery {
         guard lacking.isEmpty else { throw .configuration("\(survivor.node) has no keys of \(NameList.text(lacking)): \(manual)") }
     }
 
-    /// `lost` must name all other nodes, as a confirmation. A partition looks the same from here, and would leave two clusters serving.
+    /// Runs the recovery. As a confirmation, `lost` must name all other nodes: if they are only cut off, two clusters would end up serving.
     package func run(lost: [String]) throws(ExitFailure) {
         printNow(completenessMessage)
         guard Set(lost) == Set(otherNodes) else {
@@ -69,7 +69,7 @@ package struct MajorityRecovery {
                     + "and add --lost \(otherNodes.joined(separator: ","))")
         }
         do throws(QueryError) { _ = try ask("NOW") } catch {
-            // The node may stop before it has sent its answer.
+            // Tolerate a missing reply, since the node may stop before it has sent one.
             guard !error.serverReplied else { throw .configuration("\(survivor.node): \(error.reason)") }
         }
         printNow("\(survivor.node) stops, and makes new replicas from its tables and logs")

@@ -62,7 +62,7 @@ package struct NodeReplacement {
         printNow("\(node) votes in every shard")
     }
 
-    /// Advice if the node votes everywhere, but some shards restarted empty. A shard that is merely slow starts serving before the timeout.
+    /// Returns advice, after the timeout, if the node votes in all its shards but some of them restarted empty and still do not serve.
     private func adviceForEmptyShards(_ steps: [(String, Step)], _ status: ClusterStatus) -> String? {
         let empty = steps.filter { $0.1 == .beganEmpty }.map(\.0)
         guard !empty.isEmpty, steps.allSatisfy({ [.votes, .beganEmpty].contains($0.1) }) else { return nil }
@@ -92,21 +92,21 @@ package struct NodeReplacement {
         case beganEmpty
         /// The directory belonged to a voter, and has lost its promises. It can't become a member again.
         case lostPromises
-        /// The node started with a file that places the shard elsewhere, or that gives the node a different role than it has in the group.
+        /// The node needs a new replica: its cluster file placed the shard elsewhere, or gave the node another role than the group does.
         case needsReplica(isWitness: Bool)
-        /// The leader has to be asked for the replacement.
+        /// The shard's leader must be asked to replace the node's lost replica.
         case ask(leader: String)
         /// The node is a learner. It has applied `applied` of the chosen slots.
         case catchingUp(applied: UInt64, of: UInt64)
-        /// The configuration in which the node votes is chosen, but some member has not stored that it governs all open slots. If the
-        /// leader were lost now, the shard would stop.
+        /// The configuration that makes the node a voter is chosen, but some member has not yet stored that it is in force. If the leader
+        /// were lost now, the shard would stop.
         case awaitsConfiguration
         case noLeader
         /// The node does not answer, or does not know the shard yet.
         case noReport
     }
 
-    /// The shards in which the node should vote. Its own list can't be used, since it may stop answering or have an old map.
+    /// Returns the shards in which the node should vote. The node itself is not asked, since it may be unreachable or have an old map.
     private func shards(of status: ClusterStatus) -> [String] {
         status.shardNames.filter { shard in
             guard status.leader(of: shard) == nil else { return status.isMember(node, shard) }

@@ -5,7 +5,7 @@ import DecreeStatus
 
 /// `decree trust`: declares which replica's table is correct, when the tables differ and no majority agrees.
 package enum TableTrust {
-    /// Without `shard`, it applies to all shards whose tables differ.
+    /// Tells the cluster to trust the table of `node`. If `shard` is nil, this applies to all shards whose tables differ.
     package static func run(access: NodeAccess, node: String, shard: String?) throws(ExitFailure) {
         let status = try ClusterStatus.gather(from: access).includingMapAsShard
         try status.requireSingleCluster()
