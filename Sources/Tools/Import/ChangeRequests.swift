@@ -106,7 +106,7 @@ struct ChangeRequests {
 
     /// Converts an expiry argument to the absolute time to write. `name` is the command or option that determines its unit.
     private func time(_ word: Bytes, of name: String, isForField: Bool = false) throws -> Bytes {
-        times.word(try Self.instant(word, unit: Self.timeUnits[name] ?? name), isForField: isForField)
+        times.expiryArgument(try Self.instant(word, unit: Self.timeUnits[name] ?? name), isForField: isForField)
     }
 
     /// Converts an expiry argument to milliseconds since 1970. Only Redis 6 and older propagate relative times.

@@ -21,7 +21,7 @@ final class ChangeSpool: Sendable {
 
     private let folder: String
     private let files: Mutex<Files>
-    private let signal = DispatchSemaphore(value: 0)
+    private let appendSignal = DispatchSemaphore(value: 0)
 
     static func path(_ start: Int, in folder: String) -> String { "\(folder)/\(prefix)\(start)" }
 
@@ -83,13 +83,13 @@ final class ChangeSpool: Sendable {
                 files.arrivals.append((files.end, .now))
             }
         }
-        signal.signal()
+        appendSignal.signal()
     }
 
     /// Waits until more bytes arrive, for at most a tenth of a second.
     func wait() {
-        _ = signal.wait(timeout: .now() + .milliseconds(100))
-        while signal.wait(timeout: .now()) == .success {}
+        _ = appendSignal.wait(timeout: .now() + .milliseconds(100))
+        while appendSignal.wait(timeout: .now()) == .success {}
     }
 
     /// Reads up to 1 MiB from `offset`. Empty at the end of the spool.

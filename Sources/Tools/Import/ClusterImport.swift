@@ -172,7 +172,7 @@ package final class ClusterImport {
     private func run(from state: ImportState?, _ folder: ImportFolder) throws -> [SlotOwnership.Primary] {
         switch source {
         case .files(let path): try load(try SourceFile.all(at: path), state, folder)
-        case .server(let server): try follow(server, state, folder)
+        case .server(let server): try importFromServer(server, state, folder)
         }
         let missing = try writer.map(ImportCleanup(target: target).finish) ?? []
         folder.removeData()
@@ -252,7 +252,7 @@ package final class ClusterImport {
 
     /// Returns `state` with `server` as its source, if `server` has the old source's replication history or its Redis Cluster slots.
     private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
-        guard member != nil else { return try SourceHistory(named: server, state: state).adopted() }
+        guard member != nil else { return try SourceHistory(named: server, state: state).stateWithAdoptedSource() }
         var adopted = state
         if !state.hasSource(server.address.description) { adopted.promotedSource = server.address.description }
         return adopted
@@ -277,7 +277,7 @@ package final class ClusterImport {
         return stream
     }
 
-    private func follow(_ server: SourceServer, _ earlier: ImportState?, _ folder: ImportFolder) throws {
+    private func importFromServer(_ server: SourceServer, _ earlier: ImportState?, _ folder: ImportFolder) throws {
         var state = try validatedState(try earlier.map { try adopting(server, $0) }, source: server.address.description)
         let start = earlier == nil ? ScanFollower.Start(server) : nil
         let stream = earlier == nil ? try fetch(from: server, for: &state, folder) : nil

@@ -49,16 +49,16 @@ final class ExpiryWatch {
     }
 
     /// Postpones the expiry of the keys that are about to expire. Call this only while no request is in flight.
-    func review(for writer: ImportWriter) throws {
+    func postponeDueExpiries(for writer: ImportWriter) throws {
         guard try checkForExpiredKeys(of: writer) || reviewAt <= .now else { return }
         try readClock()
-        try ImportTarget.forEachPage(of: list.dueKeys(at: now)) { names, database in try review(names, in: database, writer) }
+        try ImportTarget.forEachPage(of: list.dueKeys(at: now)) { names, database in try postponeDueExpiries(names, in: database, writer) }
         list.endReview()
         try list.save()
         reviewAt = .now + Self.reviewInterval
     }
 
-    private func review(_ names: [Bytes], in database: Database, _ writer: ImportWriter) throws {
+    private func postponeDueExpiries(_ names: [Bytes], in database: Database, _ writer: ImportWriter) throws {
         var times: [Int64] = try target.retrying { _ in
             try target.attempt(names.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database).map { reply in
                 guard case .integer(let time) = reply else { throw QueryError("PEXPIRETIME is answered with \(reply)", .answer(nil)) }

@@ -39,7 +39,7 @@ final class HeldExpiryTimes {
     init(isHolding: Bool) { self.isHolding = isHolding }
 
     /// Returns the argument to write for `time`, shifted into the band if times are held. Both are in milliseconds since 1970.
-    func word(_ time: Int64, isForField: Bool = false) -> Bytes {
+    func expiryArgument(_ time: Int64, isForField: Bool = false) -> Bytes {
         guard isHolding else { return Bytes(word: max(time, 1)) }
         guard time < band.count else {
             if isForField, time < Self.range.upperBound { hasLateFields = true }

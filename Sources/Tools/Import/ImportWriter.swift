@@ -110,7 +110,7 @@ final class ImportWriter {
     }
 
     /// Postpones the expiry of keys that are about to expire. Long work that sends no requests must call this regularly.
-    func reviewExpiries() throws { try expiryWatch?.review(for: self) }
+    func reviewExpiries() throws { try expiryWatch?.postponeDueExpiries(for: self) }
 
     /// Throws if the source's hash slots have changed or are migrating, since the replication stream shows a moved key as deleted.
     func checkSlots(_ current: SlotOwnership?, of server: SourceServer) throws {

@@ -7,7 +7,7 @@ struct SourceHistory {
     let state: ImportState
 
     /// Returns the state with the server on the command line as its source, if that server has the old source's replication history.
-    func adopted() throws(ExitFailure) -> ImportState {
+    func stateWithAdoptedSource() throws(ExitFailure) -> ImportState {
         guard !state.hasSource(named.address.description), let id = state.replication?.id else { return state }
         var adopted = state
         adopted.promotedSource = named.address.description

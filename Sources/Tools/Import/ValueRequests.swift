@@ -16,7 +16,7 @@ struct ValueRequests {
             try read { chunk in
                 if case .string(let value) = chunk {
                     isString = true
-                    return try command("SET", [value] + (expiresAt.map { [Bytes(word: "PXAT"), times.word($0)] } ?? []))
+                    return try command("SET", [value] + (expiresAt.map { [Bytes(word: "PXAT"), times.expiryArgument($0)] } ?? []))
                 }
                 if !hasBegun, replaces { try command("DEL", []) }
                 // Create a stream's groups before its entries: only `RESTORE` recreates their pending entries exactly, even deleted ones.
@@ -27,7 +27,7 @@ struct ValueRequests {
                 hasBegun = true
             }
         }
-        if let expiresAt, !isString { try command("PEXPIREAT", [times.word(expiresAt)]) }
+        if let expiresAt, !isString { try command("PEXPIREAT", [times.expiryArgument(expiresAt)]) }
     }
 
     private static func start(of stream: WholeStream) -> WholeStream {
@@ -46,7 +46,7 @@ struct ValueRequests {
             try commands("HSET", fields.flatMap { [$0.name, $0.value] }, groupCount: 2)
             for field in fields {
                 guard let time = field.expiresAt, time > 0 else { continue }
-                try command("HPEXPIREAT", [times.word(time, isForField: true), Bytes(word: "FIELDS"), Bytes(word: 1), field.name])
+                try command("HPEXPIREAT", [times.expiryArgument(time, isForField: true), Bytes(word: "FIELDS"), Bytes(word: 1), field.name])
             }
         case .entries(let entries): for entry in entries { try command("XADD", [entry.id.text] + entry.fields) }
         case .streamEnd(let end):

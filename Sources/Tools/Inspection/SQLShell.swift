@@ -104,7 +104,7 @@ package struct SQLShell {
         guard let lookUp, lookUp.view != "writes" else {
             return try tables.all(selectedShards: selectedShards, allowsPartialAnswer: allowsPartialAnswer, key: lookUp?.key)
         }
-        if selectedShards.isEmpty, let holder = try tables.holder(of: lookUp.key) { return holder }
+        if selectedShards.isEmpty, let holder = try tables.owningTable(of: lookUp.key) { return holder }
         let all = try tables.all(selectedShards: selectedShards, allowsPartialAnswer: allowsPartialAnswer, key: lookUp.key)
         let holders: [Part] = all.filter { part in
             (part.ranges ?? part.table.storedTable.keyTransfers.servedRanges).contains { $0.contains(lookUp.key) }

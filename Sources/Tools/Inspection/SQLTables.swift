@@ -23,7 +23,7 @@ struct SQLTables {
     }
 
     /// Returns the table that owns `key`, without opening the other tables. Nil unless the map and that table agree on the owner.
-    func holder(of key: [UInt8]) throws -> [Part]? {
+    func owningTable(of key: [UInt8]) throws -> [Part]? {
         guard let shard = try source.owner(of: key), let table = try currentTables([shard], key: key).first else { return nil }
         let transfers = table.storedTable.keyTransfers
         guard !Self.isMoving(transfers), transfers.servedRanges.contains(where: { $0.contains(key) }),

@@ -122,12 +122,13 @@ struct SQLViews {
         // Don't add a `shard` column to `state` and `freshness`, which already have one.
         let shard: String =
             view == "state" || view == "freshness" || Self.elementViews.contains(view) ? "" : ", \(Self.quoted(part.table.name)) AS shard"
-        return "SELECT *\(shard) FROM \(Self.quoted(schema)).\(view)" + (Self.keyViews.contains(view) ? Self.filter(part.ranges) : "")
+        return "SELECT *\(shard) FROM \(Self.quoted(schema)).\(view)"
+            + (Self.keyViews.contains(view) ? Self.keyRangeCondition(part.ranges) : "")
     }
 
     private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "''"))'" }
 
-    private static func filter(_ ranges: [KeyBounds]?) -> String {
+    private static func keyRangeCondition(_ ranges: [KeyBounds]?) -> String {
         guard let ranges else { return "" }
         func blob(_ key: [UInt8]) -> String { "x'\(key.map { String(256 + Int($0), radix: 16).dropFirst() }.joined())'" }
         let conditions: [String] = ranges.map { range in

@@ -123,7 +123,7 @@ final class ShardReplay: WriteObserver {
             if !formerValues.isEmpty, !write.isRefused, !exchange(&begun.isReported, with: true) { markKeys(of: write, transfers) }
             return
         }
-        // A multi-step flush counts from its first step. It hides all keys at once, so a client may recreate one before the last step.
+        // A multi-step flush counts from its first step. That step hides all keys, so a client may recreate one before the last.
         let hasFlushed = changes.removesAllKeys || !isLast && write.mutation.transaction == nil
         let keys = changes.keys + (hasFlushed ? exchange(&begun.flushedKeys, with: []) : [])
         var hasChanged = false

@@ -79,7 +79,7 @@ struct CommandBoundary {
     }
 
     private mutating func findEnd(of shard: TableWithLog) throws -> Slot {
-        guard let part = try part(in: shard) else { return try endByTimestamp(of: shard) }
+        guard let part = try slotOfCommand(in: shard) else { return try endByTimestamp(of: shard) }
         guard part > shard.start else { throw shard.pointTooEarlyFailure }
         slotsBeforeCommand[shard.name] = part.previous
         return part.previous
@@ -87,7 +87,7 @@ struct CommandBoundary {
 
     /// Returns the slot of the command's entry in this shard, or of its first entry if it was retried. For a flush outside a transaction,
     /// that is the flush nearest in time.
-    private func part(in shard: TableWithLog) throws(StorageError) -> Slot? {
+    private func slotOfCommand(in shard: TableWithLog) throws(StorageError) -> Slot? {
         let own = shard.name == namedShard.name ? name.slot : nil
         guard let command, isFlush || own == nil && command.mutation.prepareRequest?.participants.contains(shard.name) == true else {
             return own

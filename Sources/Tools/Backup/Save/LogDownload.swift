@@ -73,11 +73,11 @@ final class LogDownload {
             try !retrying(nodes, for: Self.retryMilliseconds, { try fetchAvailable(from: $0, through: end) && log.lastSlot >= end })
         else { return }
         throw ExitFailure.unavailable(
-            "no node gives the log of \(shard) from slot \(log.lastSlot.next) on (\(problems)): run this again, and raise log-bytes if the logs "
+            "no node gives the log of \(shard) from slot \(log.lastSlot.next) on (\(failureSummary)): run this again, and raise log-bytes if the logs "
                 + "were compacted meanwhile")
     }
 
-    var problems: String { nodes.compactMap { node in failureReasons[node].map { "\(node): \($0)" } }.joined(separator: "; ") }
+    var failureSummary: String { nodes.compactMap { node in failureReasons[node].map { "\(node): \($0)" } }.joined(separator: "; ") }
 
     /// Tries the nodes in turn until `attempt` returns true, or the time runs out.
     private func retrying(_ nodes: [String], for milliseconds: Int64, _ attempt: (String) throws -> Bool) throws -> Bool {

@@ -50,7 +50,7 @@ package final class LogTails {
             }
         }
         guard isSame else {
-            return dropTail(shard, "the cluster's log does not continue the source's, or can't be read (\(download.problems))")
+            return dropTail(shard, "the cluster's log does not continue the source's, or can't be read (\(download.failureSummary))")
         }
         try catchUp(shard)
     }
@@ -64,7 +64,7 @@ package final class LogTails {
     package func catchUp(_ shard: String) throws {
         guard let download = downloads[shard] else { return }
         guard let last = try download.endSlot(askingFirst: nil, retries: true) else {
-            throw ExitFailure.unavailable("no leader of \(shard) says where its log ends (\(download.problems))")
+            throw ExitFailure.unavailable("no leader of \(shard) says where its log ends (\(download.failureSummary))")
         }
         if download.log.lastSlot < last { try download.fetchNewEntries() }
         if download.log.lastSlot < last { try download.fetchFromAll() }

@@ -119,7 +119,7 @@ package final class ShardCopies {
             let end = try download.endSlot(askingFirst: status.nodes.first { $0.name == leader }?.client, retries: needsLeaders)
             guard end == nil, needsLeaders else { return end }
             throw ExitFailure.unavailable(
-                "no leader of \(download.shard) says where its log ends (\(download.problems)): start more than half of its nodes, "
+                "no leader of \(download.shard) says where its log ends (\(download.failureSummary)): start more than half of its nodes, "
                     + "or save what is left with --without-majority; if it has just been removed, run this again")
         }
         return try zip(downloads, ends).map { download, end in

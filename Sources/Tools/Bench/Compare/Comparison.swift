@@ -111,32 +111,33 @@ package struct Comparison: ParsableArguments {
             testbed.say("\(driver.name): started and filled")
             return try testbed.start((driver as? DecreeDriver)?.sharded(count: dataset.shards) { _ in "leader: dc1" } ?? driver)
         }
-        let fills: [Background<LoadOutcome>] = try clusters.map { ($0.driver.name, try fill(of: $0, with: dataset)) }.map { name, fill in
-            Background { [say = testbed.say] in try fill.runFill(control: $0, say: { say("\(name): \($0)") }) }
+        let fills: [Background<LoadOutcome>] = try clusters.map { ($0.driver.name, try preloadSettings(of: $0, with: dataset)) }.map {
+            name, preload in
+            Background { [say = testbed.say] in try preload.runFill(control: $0, say: { say("\(name): \($0)") }) }
         }
-        defer { for fill in fills { fill.control.stop() } }
-        for (cluster, fill) in zip(clusters, fills) {
-            try cluster.wait("the fill", seconds: 86_400) { fill.isOver }
-            _ = try fill.result()
+        defer { for preload in fills { preload.control.stop() } }
+        for (cluster, preload) in zip(clusters, fills) {
+            try cluster.wait("the fill", seconds: 86_400) { preload.isOver }
+            _ = try preload.result()
             // Let the replicas catch up, since preloading does not wait for them. Their backlog would delay the first measured writes.
             for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
         }
         return clusters
     }
 
-    private func fill(of cluster: Cluster, with dataset: Workload.Dataset) throws -> LoadSettings {
-        var fill: LoadSettings = cluster.driver.load(try keySpace(of: dataset), at: try cluster.leader()).filling(
+    private func preloadSettings(of cluster: Cluster, with dataset: Workload.Dataset) throws -> LoadSettings {
+        var preload: LoadSettings = cluster.driver.load(try keySpace(of: dataset), at: try cluster.leader()).filling(
             valueSize: dataset.valueSize)
-        fill.command = dataset.fill
-        fill.checksReplies = true
+        preload.command = dataset.fill
+        preload.checksReplies = true
         // A system that is short of memory may stall its writers for a long time.
-        fill.timeout = 120
+        preload.timeout = 120
         // Preload with MSET only if there is one shard. Across shards, each MSET would be a cross-shard transaction.
-        if fill.wireProtocol == .redis, dataset.fill == nil, dataset.shards == 1, prefixes.count == 1 {
-            fill.keysPerWrite = max(1, min(100, 65_536 / max(1, dataset.valueSize)))
-            fill.pipeline = 1
+        if preload.wireProtocol == .redis, dataset.fill == nil, dataset.shards == 1, prefixes.count == 1 {
+            preload.keysPerWrite = max(1, min(100, 65_536 / max(1, dataset.valueSize)))
+            preload.pipeline = 1
         }
-        return fill
+        return preload
     }
 
     private func keySpace(of dataset: Workload.Dataset) throws -> KeySpace {

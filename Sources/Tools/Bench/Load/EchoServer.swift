@@ -43,7 +43,7 @@ package final class EchoServer {
     package func run(control: LoadControl = LoadControl()) {
         while !control.isStopping {
             for event in 0..<poller.wait(nanoseconds: Clock.second / 10) {
-                let (index, _) = poller.ready(event)
+                let (index, _) = poller.readyEvent(event)
                 if index == Int(listener) { accept() } else { serve(Int32(index)) }
             }
         }

@@ -72,7 +72,7 @@ package final class LoadLoop {
         handleTimers(now)
         let ready = poller.wait(nanoseconds: waitNanoseconds(now))
         for event in 0..<ready {
-            let (index, canWrite) = poller.ready(event)
+            let (index, canWrite) = poller.readyEvent(event)
             let connection = connections[index]
             if canWrite { handleWritable(connection) }
             if connection.state == .open { handleReadable(connection) }

@@ -22,7 +22,7 @@ package struct LoadSettings: Sendable {
     package var command: CommandTemplate?
     /// Whether a SET must be answered with OK, and a GET with a value of `valueSize` bytes. Replies to `command` are always checked.
     package var checksReplies: Bool = false
-    /// Whether a client sends its whole pipeline at once, and then waits for all replies. It waits for replicas once per batch.
+    /// Whether a client sends its whole pipeline as a batch, and then waits for all replies. It waits for replicas once per batch.
     package var isBatched: Bool = false
     package var isReadOnly = false
     /// The number of replicas that each write waits for.

@@ -32,7 +32,7 @@ struct Poller: ~Copyable {
         return max(0, Int(epoll_pwait2(descriptor, &events, Int32(events.count), &time, nil)))
     }
 
-    func ready(_ number: Int) -> (index: Int, canWrite: Bool) {
+    func readyEvent(_ number: Int) -> (index: Int, canWrite: Bool) {
         let event = events[number]
         return (Int(event.data.u64), event.events & (EPOLLOUT.rawValue | EPOLLERR.rawValue | EPOLLHUP.rawValue) != 0)
     }

@@ -84,7 +84,7 @@ package struct Server {
 
     /// Sends a POST request with JSON, and returns the body of the answer.
     func post(_ path: String, _ json: String) throws(BenchFailure) -> [UInt8] {
-        let request = EtcdDialect.head(path, endpoint.description) + "\(json.utf8.count)\r\n\r\n" + json
+        let request = EtcdDialect.requestHead(path, endpoint.description) + "\(json.utf8.count)\r\n\r\n" + json
         let (status, body) = try exchange(Array(request.utf8)) { bytes throws(MalformedReply) in
             try HTTPResponse.read(bytes).map { (($0.status, ([$0.body] + $0.laterChunks).flatMap { bytes[$0] }), $0.end) }
         }

@@ -34,10 +34,10 @@ final class DamageRun {
         guard let keys = outcome.checkedKeys else { throw BenchFailure("the load was not checked") }
         cluster.stop(node)
         let (key, found) = try chooseKey(of: keys, seed: options.seed &+ UInt64(round))
-        let targets = try found.isEmpty ? [FileDamage.fallbackTarget(in: cluster.data(node), former: earlierCopyPath)] : found
+        let targets = try found.isEmpty ? [FileDamage.fallbackTarget(in: cluster.dataDirectory(node), former: earlierCopyPath)] : found
         if plan.file + 1 < min(targets.count, Self.filesMax) { nextPlan = Plan(kind: plan.kind, file: plan.file + 1) }
         let target = targets[plan.file % targets.count]
-        let damage = try FileDamage(plan.kind, at: target, in: cluster.data(node), former: earlierCopyPath)
+        let damage = try FileDamage(plan.kind, at: target, in: cluster.dataDirectory(node), former: earlierCopyPath)
         // etcd refuses membership changes until the other members have been connected for 5 s. That wait must not count as repair time.
         if hasPeers { Clock.sleep(options.away) }
         var figures = try restart(DamageWatch(node: node, of: cluster, load: load, keys: keys, damagedKey: key))
@@ -56,7 +56,7 @@ final class DamageRun {
     /// Copies the node's files, and then overwrites keys. The copy provides the old bytes for simulating a lost write.
     private func overwriteAfterCopy() throws -> LoadOutcome {
         cluster.stop(node)
-        try FileManager.default.copyItem(atPath: cluster.data(node), toPath: earlierCopyPath)
+        try FileManager.default.copyItem(atPath: cluster.dataDirectory(node), toPath: earlierCopyPath)
         try cluster.start(node)
         try cluster.waitUntilWritable()
         let outcome = try load.run { control in
@@ -74,7 +74,7 @@ final class DamageRun {
         let candidates = try overwritten.prefix(3).map { _ in
             let (key, bounds) = overwritten[random.number(below: overwritten.count)]
             let value = values.value(of: key, number: bounds.acknowledged)
-            return (key: key, targets: try FileDamage.targets(holding: value, in: cluster.data(node)))
+            return (key: key, targets: try FileDamage.targets(holding: value, in: cluster.dataDirectory(node)))
         }
         guard let best = candidates.max(by: { $0.targets.count < $1.targets.count }) else {
             throw BenchFailure("no overwrite has succeeded: try a longer --timeout")

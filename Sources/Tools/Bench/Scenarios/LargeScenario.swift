@@ -54,7 +54,7 @@ struct LargeScenario {
         other.clients = 64
         other.rate = 100
         other.timeout = 60
-        let rounds = driver.rounds(of: "shard1")
+        let rounds = driver.promisedRounds(of: "shard1")
         Usage.resetPeakMemory(of: cluster.processes.values.map(\.identifier))
         var seconds: Double = 0
         var bytes = 0
@@ -67,7 +67,7 @@ struct LargeScenario {
         let figures: [Figure] = [
             Figure("takes", seconds, .seconds), Figure("longest wait", result.latency(\.max), .microseconds),
             Figure("memory", cluster.usage.peakMemory, .bytes), Figure("reply", Double(bytes), .bytes),
-            Figure("elections", Int(driver.rounds(of: "shard1")) - Int(rounds)),
+            Figure("elections", Int(driver.promisedRounds(of: "shard1")) - Int(rounds)),
         ]
         return Measurement(figures, errors: result.errors)
     }

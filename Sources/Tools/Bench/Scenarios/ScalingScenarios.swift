@@ -17,7 +17,7 @@ struct ScalingScenarios {
         return load
     }
 
-    func writes(keys: Int, clients: Int = 64, valueSize: Int = 256, shards: Int = 1) throws {
+    func measureWrites(keys: Int, clients: Int = 64, valueSize: Int = 256, shards: Int = 1) throws {
         let cluster = try testbed.start(driver.sharded(count: shards) { _ in "leader: dc1" })
         var load = try filledLoad(cluster, keys: keys, shards: shards, valueSize: valueSize)
         load.clients = clients
@@ -25,7 +25,7 @@ struct ScalingScenarios {
     }
 
     /// Compares a node that has one event loop with a node that has `count`. Both have `count` shards.
-    func eventLoops(_ count: Int) throws {
+    func measureEventLoops(_ count: Int) throws {
         var withOneLoop: [Mix: Double] = [:]
         for loops in [1, count] {
             var driver = driver.sharded(count: count) { _ in "leader: dc1" }
@@ -54,14 +54,14 @@ struct ScalingScenarios {
     }
 
     /// Measures a cluster with `count` mostly idle shards. Each node leads a third of them, and only ten get writes.
-    func idle(shards count: Int) throws {
+    func measureIdleShards(shards count: Int) throws {
         let driver = driver.sharded(count: count) { "leader: dc\($0 % 3 + 1)" }
         let cluster = try Cluster(driver, on: testbed)
         let all = (1...count).map { "shard\($0)" }
         // Elections are read from the logs, because polling the status of so many shards would keep the nodes busy.
         func elections() -> [[String]] {
             cluster.nodes.map { node in
-                text(ofFile: cluster.log(node)).components(separatedBy: ": leads with ").dropLast().map {
+                text(ofFile: cluster.logPath(node)).components(separatedBy: ": leads with ").dropLast().map {
                     String($0.suffix(12).split(separator: " ").last ?? "")
                 }
             }

@@ -16,9 +16,9 @@ struct StorageScenarios {
     private func files(_ cluster: Cluster) -> [Figure] {
         var sizes = [[Double]](repeating: cluster.nodes.map { _ in 0 }, count: 5)
         for node in cluster.processes.keys {
-            for case let path as String in FileManager.default.enumerator(atPath: cluster.data(node))?.allObjects ?? [] {
+            for case let path as String in FileManager.default.enumerator(atPath: cluster.dataDirectory(node))?.allObjects ?? [] {
                 var file = stat()
-                guard path.contains(".sqlite"), !path.hasSuffix("-shm"), lstat("\(cluster.data(node))/\(path)", &file) == 0 else {
+                guard path.contains(".sqlite"), !path.hasSuffix("-shm"), lstat("\(cluster.dataDirectory(node))/\(path)", &file) == 0 else {
                     continue
                 }
                 let kind = path.contains("/snapshots/") ? 4 : (path.contains("/ledger") ? 0 : 2) + (path.hasSuffix("-wal") ? 1 : 0)
@@ -30,7 +30,7 @@ struct StorageScenarios {
 
     /// Runs a full load until `isOver` returns true for the number of writes so far. Returns the peak file sizes, and the latency of an
     /// extra client without pipelining.
-    private func phase(_ cluster: Cluster, until isOver: (Int) -> Bool) throws -> Measurement {
+    private func measurePhase(_ cluster: Cluster, until isOver: (Int) -> Bool) throws -> Measurement {
         var load = driver.load(try KeySpace(count: options.keys), at: 0)
         var largest = files(cluster)
         var probe = load
@@ -53,17 +53,17 @@ struct StorageScenarios {
         return Measurement(largest + costs + probed.result.latencyFigures, errors: full?.result.errors ?? [:])
     }
 
-    private func phase(_ cluster: Cluster, seconds: Double) throws -> Measurement {
+    private func measurePhase(_ cluster: Cluster, seconds: Double) throws -> Measurement {
         let end = Deadline(seconds)
-        return try phase(cluster) { _ in end.isPast }
+        return try measurePhase(cluster) { _ in end.isPast }
     }
 
-    func overwrites(_ count: Int) throws {
+    func measureOverwrites(_ count: Int) throws {
         let cluster = try testbed.start(driver)
         let start = Clock.now()
         var totals: [Double] = []
         for name in ["first", "second", "last"] {
-            var row = try phase(cluster) { $0 >= count / 3 }
+            var row = try measurePhase(cluster) { $0 >= count / 3 }
             totals.append(row.figures.prefix(5).map(\.value).reduce(0, +))
             if name == "last" {
                 // In the first half minute, the files may still be growing to their steady size.
@@ -76,13 +76,13 @@ struct StorageScenarios {
         record("at rest", Measurement(files(cluster)))
     }
 
-    func readers(seconds: Double) throws {
+    func measureLongReaders(seconds: Double) throws {
         guard let sqlite = Program.path(of: "sqlite3") else { throw BenchFailure("the sqlite3 shell is not installed") }
         for (role, node) in [("follower", 2), ("leader", 0)] {
             for kind in ["table", "ledger"] {
                 let cluster = try testbed.start(driver)
-                record("\(role)'s \(kind): before", try phase(cluster, seconds: options.seconds))
-                let folder = cluster.data(node) + "/shard1/"
+                record("\(role)'s \(kind): before", try measurePhase(cluster, seconds: options.seconds))
+                let folder = cluster.dataDirectory(node) + "/shard1/"
                 let file = try FileManager.default.contentsOfDirectory(atPath: folder).first {
                     $0.hasPrefix(kind) && $0.hasSuffix(".sqlite")
                 }
@@ -94,14 +94,14 @@ struct StorageScenarios {
                 shell.arguments = ["-bail", "-readonly", folder + (file ?? kind)]
                 try input.fileHandleForWriting.write(contentsOf: Data(".timeout 5000\nBEGIN; SELECT count(*) FROM sqlite_master;\n".utf8))
                 try shell.run()
-                var during = try phase(cluster, seconds: seconds)
+                var during = try measurePhase(cluster, seconds: seconds)
                 try input.fileHandleForWriting.close()
                 shell.waitUntilExit()
                 guard shell.terminationStatus == 0 else { throw BenchFailure("the sqlite3 shell can't read the \(role)'s \(kind)") }
-                let isNamed = text(ofFile: cluster.log(node)).contains("process \(shell.processIdentifier) ")
+                let isNamed = text(ofFile: cluster.logPath(node)).contains("process \(shell.processIdentifier) ")
                 during.figures.append(Figure("named in the log", isNamed ? 1 : 0))
                 record("\(role)'s \(kind): during", during)
-                record("\(role)'s \(kind): after", try phase(cluster, seconds: options.seconds))
+                record("\(role)'s \(kind): after", try measurePhase(cluster, seconds: options.seconds))
             }
         }
     }
@@ -127,7 +127,7 @@ struct StorageScenarios {
         return try load.run { _ in try body() }
     }
 
-    func backup(megabytes: Int) throws {
+    func measureBackup(megabytes: Int) throws {
         let cluster = try testbed.start(driver)
         let data = try fill(megabytes: megabytes)
         let out = cluster.directory + "/backup"
@@ -158,7 +158,7 @@ struct StorageScenarios {
     }
 
     /// Measures a cluster change under load: adding nodes if `grows`, otherwise splitting a shard in two.
-    func change(megabytes: Int, grows: Bool) throws {
+    func measureClusterChange(megabytes: Int, grows: Bool) throws {
         var next = DecreeDriver(program: driver.program, port: driver.port)
         let cluster = try testbed.start(next)
         let data = try fill(megabytes: megabytes)

@@ -52,8 +52,8 @@ package final class Cluster {
     var processes: [Int: ChildProcess] { servers.processes }
     var usage: Usage { Usage(processes.values.map(\.identifier)) }
     var hasEndedNode: Bool { processes.values.contains { $0.poll() != nil } }
-    func data(_ node: Int) -> String { "\(directory)/data\(node + 1)" }
-    func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
+    func dataDirectory(_ node: Int) -> String { "\(directory)/data\(node + 1)" }
+    func logPath(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
     func start(_ node: Int) throws {
         // Check that nothing answers on the port. A server that survived being killed would wrongly pass every scenario.
@@ -61,7 +61,7 @@ package final class Cluster {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
         }
         let words = Self.killOnExitPrefix + (memoryGroups?[node].launcher ?? []) + driver.command(node, directory)
-        _ = try launch { [servers, log = log(node)] in try servers.start(node, words, log: log) }
+        _ = try launch { [servers, log = logPath(node)] in try servers.start(node, words, log: log) }
     }
 
     func startMonitor(_ words: [String], at endpoint: Endpoint) throws {
@@ -125,7 +125,7 @@ package final class Cluster {
     }
 
     func wipe(_ node: Int) throws {
-        try FileManager.default.removeItem(atPath: data(node))
+        try FileManager.default.removeItem(atPath: dataDirectory(node))
         try driver.prepare(directory)
     }
 
@@ -208,7 +208,7 @@ package final class Cluster {
 
     /// Polls a condition. Throws an error after the timeout, or as soon as a server exits unexpectedly.
     func wait(_ what: @autoclosure () -> String, seconds: Double = 300, until condition: () throws -> Bool) throws {
-        var lastLines: String { nodes.map { Self.lastLine(log($0)) }.joined(separator: " | ") }
+        var lastLines: String { nodes.map { Self.lastLine(logPath($0)) }.joined(separator: " | ") }
         let holds = try Deadline(seconds).wait(pollMilliseconds: 5) {
             if let subcommand, case .exited(1...)? = subcommand.process.poll() { throw BenchFailure(String(Self.lastLine(subcommand.log))) }
             guard let ended = processes.first(where: { $0.value.poll() != nil }) else { return try condition() }

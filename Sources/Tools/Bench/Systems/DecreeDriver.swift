@@ -99,7 +99,7 @@ struct DecreeDriver: SystemDriver {
     }
 
     /// Returns the highest ballot round promised in `shard`, or with nil the sum over all shards. Each election raises it by at least one.
-    func rounds(of shard: String? = nil) -> UInt64 {
+    func promisedRounds(of shard: String? = nil) -> UInt64 {
         let rounds = endpoints.indices.compactMap(status).flatMap(\.shards).filter { $0.name == shard ?? $0.name }.map {
             ($0.name, $0.promised.round)
         }

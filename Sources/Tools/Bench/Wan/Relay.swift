@@ -96,7 +96,7 @@ package final class Relay {
         let cpu = Clock.threadCPU()
         while !control.isStopping {
             for event in 0..<poller.wait(nanoseconds: waitNanoseconds(Clock.now())) {
-                let index = poller.ready(event).index
+                let index = poller.readyEvent(event).index
                 if let source = sources[index] { take(from: source, Clock.now()) }
             }
             deliver(Clock.now())

@@ -91,7 +91,7 @@ package struct Wan: ParsableArguments {
         defer { cluster.kill(cluster.nodes) }
         try cluster.wait("the preferred leaders", seconds: 60) { driver.leader(of: "shard1") == 0 && driver.leader(of: "shard2") == 1 }
         testbed.say("three datacenters serve with reads: \(reads); shards are led by dc1 and dc2")
-        let rounds = driver.rounds()
+        let rounds = driver.promisedRounds()
         let spaces = try ["a", "b"].map { try KeySpace(count: keys, prefixes: [.init($0)]) }
         for (shard, space) in spaces.enumerated() { try driver.load(space, at: shard).filling().runFill(say: testbed.say) }
         switch reads {
@@ -101,7 +101,7 @@ package struct Wan: ParsableArguments {
             _ = Deadline(20).wait { [1, 2].allSatisfy { driver.status($0)?.shards.first?.holdsReadLease == true } }
         }
         try measureMix(spaces[0], reads, driver, on: testbed, into: &report)
-        return max(0, Int(driver.rounds()) - Int(rounds))
+        return max(0, Int(driver.promisedRounds()) - Int(rounds))
     }
 
     /// Measures the mixed load, in which all datacenters read and write the same keys of the first shard concurrently.

@@ -7,12 +7,12 @@ package struct EtcdDialect {
     private let rangeHead: [UInt8]
 
     package init(_ host: String) {
-        putHead = Array(Self.head("/v3/kv/put", host).utf8)
-        rangeHead = Array(Self.head("/v3/kv/range", host).utf8)
+        putHead = Array(Self.requestHead("/v3/kv/put", host).utf8)
+        rangeHead = Array(Self.requestHead("/v3/kv/range", host).utf8)
     }
 
     /// The start of a request, up to the length of its body.
-    static func head(_ path: String, _ host: String) -> String {
+    static func requestHead(_ path: String, _ host: String) -> String {
         "POST \(path) HTTP/1.1\r\nHost: \(host)\r\nContent-Type: application/json\r\nContent-Length: "
     }
 

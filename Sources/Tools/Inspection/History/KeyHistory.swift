@@ -36,7 +36,7 @@ package struct KeyHistory {
     }
 
     /// The shards that have owned the key, oldest first. Nil without a cluster file.
-    private func holders(in cluster: ClusterDescription?) -> [String]? {
+    private func ownerShards(in cluster: ClusterDescription?) -> [String]? {
         guard let history = cluster?.history else { return nil }
         return (history.stretches.first { $0.keys.contains(key) }?.holders ?? []).compactMap { history[$0]?.name }
     }
@@ -45,7 +45,7 @@ package struct KeyHistory {
         defer { withExtendedLifetime(logs.readLock) {} }
         for (index, generation) in logs.generations.enumerated() {
             let isContinued = logs.generations.dropFirst(index + 1).first?.isContinuation == true
-            for shard in holders(in: generation.cluster) ?? generation.stretches.map(\.shard) {
+            for shard in ownerShards(in: generation.cluster) ?? generation.stretches.map(\.shard) {
                 guard let stretch = generation.stretches.first(where: { $0.shard == shard }) else { continue }
                 try stretch.copySnapshot(replay.table)
                 try ReplayedChanges(
@@ -60,7 +60,7 @@ package struct KeyHistory {
 
     private func list(_ source: SQLSource) throws {
         let present = try source.shards().withKeys.map(\.name)
-        let way = holders(in: source.cluster) ?? present
+        let way = ownerShards(in: source.cluster) ?? present
         let own = way.filter(present.contains)
         guard !own.isEmpty else {
             throw ExitFailure.configuration("\(source.path) has no table of this key's shard: ask another node, or a continuous backup")

@@ -111,7 +111,7 @@ struct MapChange {
         var current = status()
         for name in file.cluster.nodes.map(\.name) {
             if try deliver(json, to: name, &current) { continue }
-            // Wait until some node answers. With a broken tunnel all nodes look down, and if all were skipped, they would restart at once.
+            // Wait until some node answers. With a broken tunnel all nodes look down, and if all were skipped, they would restart together.
             try wait {
                 current = status()
                 return current.nodes.contains { $0.status != nil } ? nil : "no node answers any more: run this again"
