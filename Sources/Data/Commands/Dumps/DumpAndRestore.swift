@@ -78,7 +78,7 @@ package struct Restore: WriteOperation {
 
     private struct InvalidPayload: Error { let text: String }
 
-    /// `RESTORE key milliseconds payloadForm [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`
+    /// `RESTORE key milliseconds payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`
     private static func parse(_ request: CommandRequest) throws -> any WriteOperation {
         var replaces = false
         var unit = TimeUnit.milliseconds
