@@ -96,7 +96,7 @@ package struct Overview: ParsableArguments {
     /// A quarter of Decree's maximum `SET` throughput. Measures that throughput now, unless the report already has it.
     private func steadyRate(after report: FindingReport, on testbed: Testbed) throws -> Int {
         let known = report.findings.filter { $0.scenario == "writes/set" && $0.system == "Decree" }
-        let line = "compare --rounds \(rounds) --systems decree --workloads set --keys \(keys) --seconds \(Text.short(seconds))"
+        let line = "compare --rounds \(rounds) --systems decree --workloads set --keys \(keys) --seconds \(Text.compactNumber(seconds))"
         // This run is not part of the report, and must not overwrite the saved results.
         var unsaved = testbed
         unsaved.save = { _ in }
@@ -112,8 +112,9 @@ package struct Overview: ParsableArguments {
     private func plan(_ part: Part, after report: FindingReport, on testbed: Testbed) throws -> Plan? {
         let compare = comparison(rounds: rounds)
         let onDisk =
-            comparison(without: Set(systems).subtracting(["decree", "kvrocks"]), rounds: rounds) + " --seconds \(Text.short(2 * seconds))"
-        let short = Text.short(seconds / 4)
+            comparison(without: Set(systems).subtracting(["decree", "kvrocks"]), rounds: rounds)
+            + " --seconds \(Text.compactNumber(2 * seconds))"
+        let compactNumber = Text.compactNumber(seconds / 4)
         let recovering = systems.distinct.filter { $0 != "kvrocks" }
         func recovery(without other: String? = nil) -> String {
             "recovery --systems " + Systems.withFailoverVariants(recovering).filter { $0 != other }.joined(separator: " ")
@@ -121,14 +122,15 @@ package struct Overview: ParsableArguments {
         let hasDecree = systems.contains("decree")
         switch part {
         case .writes, .slowWrites:
-            return try plan("\(compare) --workloads set --keys \(keys) --seconds \(Text.short(seconds))", Comparison.run)
+            return try plan("\(compare) --workloads set --keys \(keys) --seconds \(Text.compactNumber(seconds))", Comparison.run)
         case .loads:
             let workloads = "get get-pipelined set-pipelined script-limiter script-queue script-read"
-            return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(short)", Comparison.run)
+            return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(compactNumber)", Comparison.run)
         case .latency, .slowLatency:
-            return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
+            return try plan(
+                "\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.compactNumber(seconds / 8))", Comparison.run)
         case .steady where hasDecree:
-            let load = "--keys \(keys) --seconds \(Text.short(steadySeconds)) --rate \(try steadyRate(after: report, on: testbed))"
+            let load = "--keys \(keys) --seconds \(Text.compactNumber(steadySeconds)) --rate \(try steadyRate(after: report, on: testbed))"
             // That rate can be more than Kvrocks sustains. Its latencies would then only measure queueing.
             return try plan("\(comparison(without: ["kvrocks"], rounds: 1)) --workloads set \(load)", Comparison.run)
         case .tables where hasDecree: return try plan("\(onDisk) --workloads large-get large-set --keys \(tableKeys)", Comparison.run)
@@ -145,20 +147,21 @@ package struct Overview: ParsableArguments {
             return try plan("\(recovery(without: "etcd")) --scenarios all power follower wiped \(sizes)", Recovery.run)
         case .damage where !recovering.isEmpty: return try plan("\(recovery()) --scenarios damage --keys \(keys * 2)", Recovery.run)
         case .shards where hasDecree:
-            let load = "--workloads set-8-shards set-64-shards --keys \(keys) --seconds \(Text.short(seconds))"
+            let load = "--workloads set-8-shards set-64-shards --keys \(keys) --seconds \(Text.compactNumber(seconds))"
             return try plan("compare --rounds \(rounds) --systems decree \(load)", Comparison.run)
         case .idle where hasDecree:
-            let sizes = "--sizes \(min(max(10, keys / 50), 1000)) --keys \(keys / 50) --rest \(Text.short(4 * seconds))"
+            let sizes = "--sizes \(min(max(10, keys / 50), 1000)) --keys \(keys / 50) --rest \(Text.compactNumber(4 * seconds))"
             return try plan("cluster --scenarios idle \(sizes)", ClusterBenchmark.run)
         case .machines where hasDecree:
-            return try plan("cluster --scenarios machines --keys \(keys * 2) --seconds \(Text.short(seconds))", ClusterBenchmark.run)
+            return try plan(
+                "cluster --scenarios machines --keys \(keys * 2) --seconds \(Text.compactNumber(seconds))", ClusterBenchmark.run)
         case .wan where hasDecree:
             // Few operations of the mixed load are writes, and their p99 needs several hundred samples.
-            return try plan("wan --seconds \(Text.short(4 * seconds))", Wan.run)
+            return try plan("wan --seconds \(Text.compactNumber(4 * seconds))", Wan.run)
         case .large where hasDecree:
             return try plan("cluster --scenarios large --types hash zset --sizes \(keys)", ClusterBenchmark.run)
         case .operations where hasDecree:
-            let sizes = "--sizes \(max(1, keys / 1000)) --keys 100 --seconds \(short) --rest 0.1"
+            let sizes = "--sizes \(max(1, keys / 1000)) --keys 100 --seconds \(compactNumber) --rest 0.1"
             return try plan("cluster --scenarios backup split \(sizes)", ClusterBenchmark.run)
         case .steady, .tables, .hashes, .memory, .recovery, .largeRecovery, .damage, .shards, .machines, .idle, .wan, .large, .operations:
             return nil

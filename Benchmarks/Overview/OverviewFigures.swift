@@ -109,7 +109,7 @@ package struct OverviewFigures {
             return [title, own.summary ?? Self.absent]
                 + peers.map { peer in
                     let ratio = own.map(\.value).median / throughput(scenario, peer).map(\.value).median
-                    return ratio.isFinite ? Text.plain(ratio, digits: ratio < 1 ? 2 : 1) + " ×" : Self.absent
+                    return ratio.isFinite ? Text.fixedPoint(ratio, digits: ratio < 1 ? 2 : 1) + " ×" : Self.absent
                 }
         }
         return Text.markdownTable([["", Self.decree] + peers.map { "relative to \($0)" }] + rows)
@@ -127,7 +127,7 @@ package struct OverviewFigures {
             ? "Comparisons show one round." : "Comparisons show medians of \(options.rounds) rounds; lines show their range."
         let others = Overview.Part.allCases.filter { !measured.contains($0) }.map { "`\($0.rawValue)`" }
         return
-            "\(report.subtitle)\nThere are \(Text.number(options.keys)) keys, and `SET` is measured for \(Text.short(options.seconds)) s. "
+            "\(report.subtitle)\nThere are \(Text.number(options.keys)) keys, and `SET` is measured for \(Text.compactNumber(options.seconds)) s. "
             + rounds + (others.isEmpty ? "" : "\nThese parts are from another run: \(Text.list(others)).")
     }
 
@@ -143,7 +143,9 @@ package struct OverviewFigures {
         let rows = systems(scenario).map { system in
             [system] + ["throughput", "p50", "p99", "p99.9", "longest", "never sent"].map { cell($0, scenario, system) }
         }
-        let heading = ["`SET` for \(Text.short(options.steadySeconds)) s", "answered", "p50", "p99", "p99.9", "longest", "never sent"]
+        let heading = [
+            "`SET` for \(Text.compactNumber(options.steadySeconds)) s", "answered", "p50", "p99", "p99.9", "longest", "never sent",
+        ]
         return Text.markdownTable([heading] + rows)
     }
 
@@ -170,7 +172,7 @@ package struct OverviewFigures {
 
     private var gain: String {
         let gains = report.findings.filter { $0.scenario == Self.machines }.figures(MachinesScenario.gain).map(\.value)
-        let range = [gains.min(), gains.max()].map { $0.map { Text.plain($0, digits: 1) } ?? Self.absent }
+        let range = [gains.min(), gains.max()].map { $0.map { Text.fixedPoint($0, digits: 1) } ?? Self.absent }
         return "With the same share of a processor for each node, \(size(Self.machines)) nodes serve "
             + "[\(range.distinct.joined(separator: " to ")) times the rate of three](docs/performance.md#more-machines)."
     }

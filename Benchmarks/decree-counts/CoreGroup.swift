@@ -54,7 +54,7 @@ struct CoreGroup {
         let output = replicas[index].step(input, at: now)
         counts.add(since: before)
         var messages = output.messages
-        if let write = output.write { messages += take(.persisted(SyncReceipt(committed: write)), at: index, &counts) }
+        if let write = output.write { messages += take(.ledgerSynced(SyncReceipt(committed: write)), at: index, &counts) }
         if let last = output.apply.last { messages += take(.applied(upTo: last.slot), at: index, &counts) }
         return messages
     }

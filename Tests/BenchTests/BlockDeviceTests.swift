@@ -26,7 +26,7 @@ final class BlockDeviceTests {
         #expect(try costsOfTenOperations(at: disk) == expected)
     }
 
-    @Test func aPartitionHasNoFigureForFlushes() throws {
+    @Test func partitionReportsReadsAndWritesButNoFlushes() throws {
         let names: [String] = try costsOfTenOperations(at: "\(disk)/part1").keys.sorted()
         #expect(names == ["disk reads per operation", "disk writes per operation", "written per operation"])
     }

@@ -31,12 +31,12 @@ final class FileDamageTests {
         #expect(try zip(read("log"), old + new + new).map { ($0 ^ $1).nonzeroBitCount }.reduce(0, +) == 2)
     }
 
-    @Test func aLostOverwriteLeavesTheFormerBytes() throws {
+    @Test func injectedLostOverwriteLeavesTheOldBytes() throws {
         try damage(.lostWrite, "table")
         #expect(try read("table") == padding + old + padding)
     }
 
-    @Test func aLostAppendLeavesZeros() throws {
+    @Test func injectedLostAppendLeavesZeros() throws {
         try damage(.lostWrite, "log")
         #expect(try read("log") == old + Array(repeating: 0, count: 8192))
     }
@@ -48,11 +48,11 @@ final class FileDamageTests {
         #expect(try !done.isOnDisk())
     }
 
-    @Test func fallbackDamageTargetIsTheMostChangedFile() throws {
+    @Test func fallbackFileToDamageIsTheMostChangedOne() throws {
         #expect(try FileDamage.fallbackTarget(in: data, former: former).name == "log")
     }
 
-    @Test func fallbackDamageTargetFailsIfNoFileChanged() {
+    @Test func choosingFallbackFileToDamageFailsIfNoFileChanged() {
         #expect(throws: BenchFailure.self) { try FileDamage.fallbackTarget(in: self.data, former: self.data) }
     }
 

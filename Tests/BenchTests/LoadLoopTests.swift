@@ -7,7 +7,7 @@ import Testing
 struct LoadLoopTests {
     @Test("A fill writes each key exactly once")
     func fillWritesEachKeyOnce() throws {
-        let outcome = try run(keys: 1000) { settings in settings = settings.filling() }
+        let outcome = try run(keys: 1000) { settings in settings = settings.preloadSettings() }
         #expect(outcome.result.count == 1000)
         #expect(outcome.result.errors.isEmpty)
     }
@@ -18,10 +18,11 @@ struct LoadLoopTests {
         // The fill can't finish before it reports progress, since the server accepts only ten keys.
         let server = try ServerThread { _ in answers.next() <= 10 ? EchoServer.ok : Array("-BUSY later\r\n".utf8) }
         defer { server.stop() }
-        var fill = LoadSettings(endpoints: [Endpoint(host: "127.0.0.1", port: server.port)], keys: try KeySpace(count: 100)).filling()
+        var fill = LoadSettings(endpoints: [Endpoint(host: "127.0.0.1", port: server.port)], keys: try KeySpace(count: 100))
+            .preloadSettings()
         fill.interval = 0.01
         var line: String = ""
-        try fill.runFill(say: { line = $0 }, shouldStop: { _ in line.hasPrefix("10 of") })
+        try fill.runPreload(say: { line = $0 }, shouldStop: { _ in line.hasPrefix("10 of") })
         #expect(line.hasPrefix("10 of 100 keys are written"))
     }
 
@@ -33,7 +34,7 @@ struct LoadLoopTests {
             answer: { _ in
                 refusals.next().isMultiple(of: 3) ? Array("-BUSY later\r\n".utf8) : EchoServer.ok
             }
-        ) { settings in settings = settings.filling() }
+        ) { settings in settings = settings.preloadSettings() }
         #expect(outcome.result.count == 100)
         #expect(outcome.result.errors["BUSY", default: 0] > 0)
     }
@@ -68,7 +69,7 @@ struct LoadLoopTests {
 
     @Test("A checked load knows what each key may hold")
     func checkedLoadTracksPossibleValuesOfEachKey() throws {
-        let outcome = try run(keys: 20) { settings in settings.isChecked = true }
+        let outcome = try run(keys: 20) { settings in settings.detectsLostWrites = true }
         let bounds = try #require(outcome.checkedKeys).bounds
         #expect(bounds.reduce(0) { $0 + $1.acknowledged } >= outcome.result.count)
         #expect(bounds.allSatisfy { $0.acknowledged <= $0.attempted && $0.attempted <= $0.acknowledged + 1 })

@@ -115,7 +115,7 @@ struct LoadPartsTests {
     }
 
     @Test("A checked key holds at least what was acknowledged, at most what was attempted")
-    func checkedKeyMustHoldValueBetweenAcknowledgedAndAttempted() {
+    func verifierAcceptsValuesFromLastAcknowledgedToLastAttemptedWrite() {
         var keys = CheckedKeys(keyCount: 1, clients: 1)
         var random = SplitMix64(seed: 1)
         let first = keys.attempt(of: 0, &random)

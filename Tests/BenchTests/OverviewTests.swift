@@ -57,7 +57,7 @@ final class OverviewTests {
     }
 
     @Test("The headline, the table and the plot have the same rate for eight shards")
-    func headlineTableAndPlotAgreeOnEightShardRate() throws {
+    func readmeDocsAndPlotShowTheSameEightShardThroughput() throws {
         var report = FindingReport(title: "t", subtitle: "s", sections: [])
         report.add(Measurement([Figure("throughput", 400, .perSecond)]), "writes/set", "Valkey")
         report.add(Measurement([Figure("throughput", 100, .perSecond)]), "shards/set-8-shards", "Decree")
@@ -68,13 +68,13 @@ final class OverviewTests {
     }
 
     @Test("The README has the range of the gains of more machines")
-    func readmeShowsRangeOfGainsFromMoreMachines() throws {
+    func readmeShowsMinAndMaxScaleOutSpeedup() throws {
         try publish("machines", "machines", [4.46, 3.2, 3.8].map { ("set", Figure("gain", $0, .ratio)) })
         #expect(try read("README.md").contains("[3.2 to 4.5 times"))
     }
 
     @Test("A whole run names its machine once, and a part by itself names its own")
-    func eachRunNamesItsMachineOnce() throws {
+    func publishedResultsNameTheMachineOncePerRun() throws {
         try publish(FindingReport(title: "t", subtitle: "one machine", sections: []))
         #expect(try read("docs/performance.md").ranges(of: "one machine").count == 1)
         #expect(try !read("docs/performance.md").contains("another run"))
@@ -144,7 +144,7 @@ final class OverviewTests {
     }
 
     @Test("A load without a success has no latency")
-    func loadWithoutSuccessIsLeftOutOfLatencyPlot() throws {
+    func latencyPlotOmitsSystemWithNoSuccessfulRequest() throws {
         try publish("latency", "set", [("Decree", Figure("p50", 500, .microseconds)), ("Valkey", Figure("p50", 0, .microseconds))])
         let svg: String = try read("docs/plots/latency.svg")
         #expect(svg.contains("Decree") && !svg.contains("Valkey"))

@@ -40,14 +40,14 @@ struct PowerCutTests {
     }
 
     @Test("A sync that has only begun keeps nothing")
-    func unfinishedSyncPreservesNothing() throws {
+    func powerCutLosesDataOfUnfinishedSync() throws {
         let root = NSTemporaryDirectory() + "decree-power-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: root) }
         let disk = try DiskSupervisor(delay: nil, directories: [root])
         disk.holdLaterSyncs()
         let words = ["sh", "-ec", #"cd "$0"; printf new > a; exec sync a"#, root]
         let writer = try disk.launch { try ChildProcess(words, standardError: "/dev/null") }
-        #expect(Deadline(60).wait { disk.totals.concurrentMax == 1 })
+        #expect(Deadline(60).wait { disk.totals.peakWaitingSyncs == 1 })
         #expect(writer.killAndWait() == .signaled(SIGKILL))
         try disk.cutPower()
         #expect(try FileManager.default.contentsOfDirectory(atPath: root) == [])

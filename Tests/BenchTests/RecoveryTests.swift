@@ -28,6 +28,6 @@ struct RecoveryTests {
         var recorder = Recorder(now: 0, warmUp: 0, seconds: 1, interval: 1)
         for _ in 0..<writes { recorder.recordSuccess(.write, dueAt: 0, at: Clock.nanoseconds(seconds)) }
         let point = recorder.closeElapsedIntervals(Clock.second)
-        #expect((Overload.warning(in: [try #require(point)], rate: 100, roundTrip: 0) != nil) == isOverloaded)
+        #expect((OverloadCheck.warning(in: [try #require(point)], rate: 100, roundTrip: 0) != nil) == isOverloaded)
     }
 }

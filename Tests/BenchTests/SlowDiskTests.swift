@@ -15,7 +15,7 @@ struct SlowDiskTests {
 
     @Test("Other times are wrong usage", arguments: [-1000, 2_000_000])
     func outOfRangeSyncDelayIsUsageError(count: Int) {
-        #expect(#expect(throws: BenchFailure.self) { try SyncDelay(microseconds: count) }?.isUsage == true)
+        #expect(#expect(throws: BenchFailure.self) { try SyncDelay(microseconds: count) }?.isUsageError == true)
     }
 
     @Test("Each sync of a launched process succeeds after the delay", .enabled(if: canDelay), arguments: [[], ["--data"]])
@@ -40,7 +40,7 @@ struct SlowDiskTests {
         let disk = try slowDisk(milliseconds: 1000)
         let processes: [ChildProcess] = try (0..<4).map { _ in try launch(["sync"] + Array(repeating: file, count: 100), on: disk) }
         defer { for process in processes { process.killAndWait() } }
-        #expect(Deadline(60).wait { disk.totals.concurrentMax == 4 })
+        #expect(Deadline(60).wait { disk.totals.peakWaitingSyncs == 4 })
         for process in processes { process.killAndWait() }
         #expect(try launch(["sync", file], on: disk).wait(seconds: 60) == .exited(0))
     }

@@ -15,17 +15,17 @@ struct WanTests {
         #expect(line.take(by: 10)?.bytes == [1])
         #expect(line.take(by: 10)?.bytes == [2])
         #expect(line.take(by: 10) == nil)
-        #expect(line.nextDue == 20)
+        #expect(line.nextDueTime == 20)
         #expect(line.byteCount == 1)
     }
 
     @Test("What was not taken comes before what is behind it")
-    func bytesPutBackAreDeliveredFirst() {
+    func relayQueueDeliversRequeuedBytesFirst() {
         var line = RelayQueue()
         line.append([1, 2], due: 1)
         line.append([3], due: 2)
         #expect(line.take(by: 5)?.bytes == [1, 2])
-        line.putBack([2], due: 4)
+        line.requeueAtFront([2], due: 4)
         #expect(line.take(by: 3) == nil)
         #expect(line.take(by: 5)?.bytes == [2])
         #expect(line.take(by: 5)?.bytes == [3])
@@ -80,7 +80,7 @@ struct WanTests {
     }
 
     @Test("Bounds: to the leader and back, and for a write by a majority or by all holders")
-    func latencyBoundsFollowRoundTripsAndReadMode() throws {
+    func latencyLowerBoundsDependOnRoundTripsAndReadMode() throws {
         let settings = try Wan.parse([])
         #expect((0..<3).map { settings.bound(.write, client: $0, leader: 0) } == [30, 30, 60])
         #expect((0..<3).map { settings.bound(.write, client: $0, leader: 1) } == [30, 30, 90])

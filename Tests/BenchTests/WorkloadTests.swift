@@ -21,11 +21,11 @@ struct WorkloadTests {
     func invalidOptionsAreRefusedBeforeServerStarts(options: String) throws {
         let comparison = try Comparison.parse(["--systems", "decree"] + options.split(separator: " ").map(String.init))
         let testbed = Testbed(program: "/bin/false", directory: "/dev/null", say: { _ in })
-        #expect { try comparison.run(on: testbed) } throws: { ($0 as? BenchFailure)?.isUsage == true }
+        #expect { try comparison.run(on: testbed) } throws: { ($0 as? BenchFailure)?.isUsageError == true }
     }
 
     @Test("A fill with MSET writes each key once, and repeats a write that fails")
-    func msetFillWritesEachKeyOnceAndRetriesFailures() throws {
+    func preloadByMSETWritesEachKeyOnceAndRetriesFailures() throws {
         let count = Counter()
         let requests: [String] = try run(keys: 3, answer: { _ in count.next() == 1 ? "-BUSY" : "+OK" }, { $0.keysPerWrite = 2 }).requests
         #expect(
@@ -69,14 +69,14 @@ struct WorkloadTests {
 
     @Test("A fill ends if the server does not have its command")
     func fillFailsIfServerLacksItsCommand() throws {
-        let fill: CommandTemplate? = try Workload.named(["hgetall"])[0].dataset.fill
-        #expect { try run(keys: 5, answer: { _ in "-ERR unknown command" }, { $0.command = fill }) } throws: {
+        let preloadCommand: CommandTemplate? = try Workload.named(["hgetall"])[0].dataset.preloadCommand
+        #expect { try run(keys: 5, answer: { _ in "-ERR unknown command" }, { $0.command = preloadCommand }) } throws: {
             "\($0)".hasSuffix("refuses the fill: ERR")
         }
     }
 
     @Test("A wait follows each write, or each batch of writes", arguments: [(false, "SWSWSWSWSW"), (true, "SSWSSWSW")])
-    func waitFollowsEachWriteOrBatch(isBatched: Bool, initials: String) throws {
+    func waitCommandIsSentAfterEachWriteOrBatch(isBatched: Bool, initials: String) throws {
         let (result, requests) = try run(keys: 5, answer: { $0 == "WAIT 1 0" ? ":1" : "+OK" }) { settings in
             (settings.waitFor, settings.pipeline, settings.isBatched) = (1, 2, isBatched)
         }
@@ -85,7 +85,7 @@ struct WorkloadTests {
     }
 
     @Test("A wait for syncs begins after a plain wait, whose reply decides nothing")
-    func waitaofFollowsPlainWaitWhoseReplyIsIgnored() throws {
+    func syncWorkloadSendsWAITThenWAITAOFAndIgnoresFirstReply() throws {
         let answers: [String: String] = ["WAIT 1 0": ":0", "WAITAOF 1 1 0": "*2\r\n:1\r\n:1"]
         let (result, requests) = try run(keys: 2, answer: { answers[$0] ?? "+OK" }) { settings in
             settings.waitFor = 1
@@ -96,7 +96,7 @@ struct WorkloadTests {
     }
 
     @Test("Reads wait for no replica")
-    func readsSendNoWait() throws {
+    func readWorkloadSendsNoWaitCommand() throws {
         let (_, requests) = try run(keys: 3, answer: { _ in "$-1" }) { settings in
             (settings.mix, settings.waitFor, settings.pipeline, settings.isBatched) = (.get, 1, 2, true)
         }
@@ -135,7 +135,7 @@ struct WorkloadTests {
         }
         defer { server.stop() }
         var settings = LoadSettings(endpoints: [Endpoint(port: server.port)], keys: try KeySpace(count: keys, size: 2))
-        settings = settings.filling(valueSize: 3)
+        settings = settings.preloadSettings(valueSize: 3)
         (settings.clients, settings.pipeline, settings.seconds) = (1, 1, 60)
         change(&settings)
         let result: LoadResult = try settings.run().result

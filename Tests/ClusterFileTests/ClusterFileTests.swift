@@ -121,7 +121,7 @@ import Testing
         #expect(cluster.settings.transport == .tcp)
         #expect(cluster.settings.keyBytesMax == 100)
         #expect(cluster.settings.valueBytesMax == 2048)
-        #expect(cluster.settings.logSlots == 5000)
+        #expect(cluster.settings.retainedLogSlots == 5000)
         #expect(cluster.settings.logBytesMax == 1 << 30)
         #expect(cluster.settings.snapshotsMax == 3)
         #expect(cluster.settings.diskReserveBytes == 128 << 20)

@@ -21,14 +21,14 @@ import Testing
         #expect(try ClusterRows(text: text).cluster(source: "c") == parse(text))
     }
 
-    @Test func rowsKeepUnknownFieldsButOmitUsersAndTLS() {
+    @Test func clusterMapKeepsUnknownFieldsButOmitsUsersAndTLS() {
         let rows = ClusterRows(
             text: file(["s: { keys: 'a*', later: [n3] }"], "tls: secret\nusers-file: secret\nusers: |\n  user secret on"))
         #expect(rows.values["shards/s"] == #"{ keys: "a*", later: [n3] }"#)
         #expect(!"\(rows.values)".contains("secret"))
     }
 
-    @Test func editOfOutdatedFileChangesOnlyEditedRowsOfMap() {
+    @Test func editingOutdatedClusterFileChangesOnlyTheEditedMapRows() {
         let old = ClusterRows(text: file() + "staleness: 1s")
         let edited = ClusterRows(text: file() + "reads: quorum")
         let map = ClusterRows(text: file(halves, datacenters: "ABCD", "staleness: 1s"))
@@ -66,9 +66,9 @@ import Testing
         let keys = [("ann:1", 1.0), ("anton:1", 1), ("bea:1", 1), ("bob:1", 5), ("bob:2", 6), ("carl", 1)].map {
             (key: Array($0.utf8), byteCount: $1)
         }
-        #expect(KeyFamilies().middle(of: keys) == Array("bob:2".utf8))
-        #expect(KeyFamilies(delimiter: ":").middle(of: keys) == Array("bo".utf8))
-        #expect(KeyFamilies(delimiter: ":").middle(of: Array(keys[3...4])) == nil)
+        #expect(KeyFamilies().balancedSplitKey(of: keys) == Array("bob:2".utf8))
+        #expect(KeyFamilies(delimiter: ":").balancedSplitKey(of: keys) == Array("bo".utf8))
+        #expect(KeyFamilies(delimiter: ":").balancedSplitKey(of: Array(keys[3...4])) == nil)
     }
 
     @Test func anyKeyCanBeWrittenAsRangeBoundary() throws {

@@ -16,10 +16,10 @@ import Testing
         let file = FileManager.default.temporaryDirectory.appendingPathComponent("decree-secret-\(UUID().uuidString)")
         try Data(bytes).write(to: file)
         defer { unlink(file.path) }
-        return try? Secret.inFile(file.path, writtenAs: file.path)
+        return try? Secret.readFile(file.path, writtenAs: file.path)
     }
 
-    @Test func sizesHaveTheUnitsOfRedisAndKubernetes() {
+    @Test func sizeParserAcceptsRedisAndKubernetesUnits() {
         func size(_ text: String) -> Int? { try? parse("limits: { cache-bytes: \(text) }").settings.cacheBytes }
         for text in ["1073741824", "1073741824b", "1048576KiB", "+1GiB", "1024Mi", "1024mb", "1GB", "1 GiB"] {
             #expect(size(text) == 1_073_741_824, "\(text)")
@@ -38,7 +38,7 @@ import Testing
         for text in ["", "\n", "a\nb\n"] { #expect(try secret(Array(text.utf8)) == nil) }
     }
 
-    @Test func timesHaveFractionsAndSeveralUnits() {
+    @Test func durationParserAcceptsFractionsAndCombinedUnits() {
         for text in ["90s", "+90s", "1.5m", "1.5 min", "1m30s", "1 minute 30 seconds", ".025h", "90000ms", "90000000us", "89999.1ms"] {
             #expect(Quantity.time(text, in: .milliseconds) == 90_000, "\(text)")
         }
@@ -63,7 +63,7 @@ import Testing
         "users: |\n  user a on >sesame <sesame2 (+get ~é)", "users: \"user a on\\t\\x3Esesame\\nuser b off\\n\"",
         "users: >\n  user a on\n  >sesame", "users: |\n  # user a on >sesame", "users-file: u\n#user a on >sesame",
     ])
-    func publicTextHasSameUsersWithoutPlainPasswords(users: String) throws {
+    func redactedFileKeepsUsersButHidesPlaintextPasswords(users: String) throws {
         let own = try file(users)
         let shown = try ParsedFile(text: own.redactedText(with: own.rows))
         #expect(own.hasSecrets)
@@ -72,13 +72,13 @@ import Testing
         #expect(shown.rows == own.rows)
     }
 
-    @Test func aFileWithoutSecretsIsShownAsItIs() throws {
+    @Test func redactionLeavesFileWithoutSecretsUnchanged() throws {
         let own = try file("# a comment\nusers: |\n  user a on password-env=A")
         #expect(!own.hasSecrets)
         #expect(own.redactedText(with: own.rows) == own.text)
     }
 
-    @Test func filesWithDifferentPasswordsDifferInAccessSettings() throws {
+    @Test func differentPasswordsCountAsDifferentAccessSettings() throws {
         #expect(try !file("users: |\n  user a on >x").hasSameAccessSettings(of: file("users: |\n  user a on >y")))
     }
 }

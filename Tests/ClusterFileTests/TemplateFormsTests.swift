@@ -30,14 +30,14 @@ import Testing
         try expectSame(text("limits:\n  snapshots: 2\n  log-slots:"), as: text("limits: { snapshots: 2 }"))
     }
 
-    @Test func familyDelimiterNoneInOlderMapMeansNoDelimiter() throws {
+    @Test func storedFamilyDelimiterNoneIsReadAsNoDelimiter() throws {
         var rows = try ParsedFile(text: text()).rows
         rows.set("settings/family-delimiter", to: "none")
         #expect(try rows.cluster(source: "the map").settings.families == KeyFamilies())
         #expect(try ParsedFile(text: text("family-delimiter: ~")).cluster.settings.families == KeyFamilies(delimiter: "~"))
     }
 
-    @Test func emptySecurityRequiredOrUnknownFieldIsAnError() {
+    @Test func emptyValueIsAnErrorForSecurityRequiredAndUnknownFields() {
         #expect(problem(text("tls:")) == "c:6: tls: has no value: name the folder of the certificates, or leave the field out")
         #expect(problem(text("users: |")) == "c:6: users: has no value: fill it in, or leave the field out")
         #expect(problem(text("users-file: null")) == "c:6: users-file: has no value: fill it in, or leave the field out")
@@ -45,7 +45,7 @@ import Testing
         #expect(problem(text("limtis:"))?.hasPrefix("c:6: limtis: is not known here") == true)
     }
 
-    @Test func tlsFalseNamesFolderInsteadOfDisablingTLS() throws {
+    @Test func tlsValueFalseIsParsedAsAFolderName() throws {
         #expect(try ParsedFile(text: text("tls: false")).cluster.encryption?.folder == "false")
     }
 

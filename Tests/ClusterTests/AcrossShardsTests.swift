@@ -60,7 +60,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func crossShardScriptSeesConstantTimeInEachShard() async throws {
+    @Test(.timeLimit(.minutes(3))) func clockDoesNotAdvanceDuringCrossShardScript() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "b", "2")

@@ -53,7 +53,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func staleReplicaOnLateMountedVolumeIsArchivedAndNodeVotesAgain() async throws {
+    @Test(.timeLimit(.minutes(5))) func remountingOldVolumeArchivesItsStaleReplicaAndNodeVotesAgain() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: "replace: automatic")) { cluster in
             let late = cluster.nodes[2]
             try cluster.startAll()
@@ -100,7 +100,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(5))) func salvagePrefersSetAsideReplicaToLaggingOne() async throws {
+    @Test(.timeLimit(.minutes(5))) func salvagePrefersNewerArchivedReplicaOverLaggingOne() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
             try cluster.startAll()
             cluster.insist("SET", "k", "old")

@@ -88,7 +88,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func resumedBackupWithRemovedShardKeepsAppendingToOneRoundsFile() async throws {
+    @Test(.timeLimit(.minutes(3))) func continuousBackupResumedAfterShardRemovalAppendsToOneFile() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             try cluster.startAll()
             var follower = try cluster.startFollower()

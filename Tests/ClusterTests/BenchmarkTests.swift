@@ -26,7 +26,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(4)), arguments: ["power", "frozen", "follower --distance 20ms"])
-    func eachScenarioOfTheRecoveryBenchmarkChecksItsWrites(scenario: String) throws {
+    func recoveryBenchmarkScenariosLoseNoAcknowledgedWrites(scenario: String) throws {
         let options = "--systems decree --sizes 300 --keys 300 --clients 8 --rate 50 --away 0.1 --missed 100 --scenarios \(scenario)"
         let report = try measure(Recovery.parse(words(options)).run)
         #expect(report.failures == [])
@@ -73,7 +73,7 @@ extension ClusterTests {
         #expect(failure?.description.contains("waited") == false)
     }
 
-    @Test(.timeLimit(.minutes(3))) func gainWithoutCPUQuotaIsEstimatedFromBusiestNodesCPUTime() throws {
+    @Test(.timeLimit(.minutes(3))) func speedupIsEstimatedFromCPUTimeWhenNoQuotaIsSet() throws {
         let options = "--scenarios machines --sizes 6 --seconds 0.3 --keys 40 --quota 0"
         let findings = try measure(ClusterBenchmark.parse(words(options)).run).findings
         try #require(findings.count == 8)

@@ -18,7 +18,7 @@ extension ClusterTests {
 
             try cluster.start(node)
             cluster.expect(Deadline(30).wait { cluster.status(node) != nil }, "it does not serve")
-            try expect(0, "note     \(data) is in use by process \(cluster.process(node)?.identifier ?? 0)", node: node)
+            try expect(0, "note     \(data) is in use by process \(cluster.process(node)?.processID ?? 0)", node: node)
             cluster.expect(cluster.terminate(node) == .exited(0), "it does not stop")
 
             let before = try files(in: data)

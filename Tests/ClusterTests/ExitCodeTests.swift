@@ -22,7 +22,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func comparisonFailsIfNoRequestSucceeds() throws {
+    @Test(.timeLimit(.minutes(2))) func benchCompareFailsIfNoRequestSucceeds() throws {
         let options = "--systems decree --workloads set --clients 1 --keys 10 --seconds 0.000000001 --port \(FreePorts.pick(40)[0])"
         let words = "bench compare \(options) --directory".split(separator: " ").map(String.init) + [NSTemporaryDirectory()]
         expect(try Program.run([DecreeExecutable.path] + words, seconds: 100), endsWith: 69, says: "loads without a success")
@@ -34,7 +34,7 @@ extension ClusterTests {
         expect(try StandInNode.run("trust", "--node", "dc3", replica: dispute), endsWith: 78, says: "the tables of all still differ")
     }
 
-    @Test func recoverRefusesASurvivorThatMightLoseKeys() throws {
+    @Test func recoverRefusesUnlistedLostNodesAndUnhealthySurvivor() throws {
         expect(try StandInNode.run("recover"), endsWith: 64, says: "add --lost dc2,dc3")
         expect(try StandInNode.run("recover", replica: #""isCheckingTable": true"#), endsWith: 69, says: "checks its replica of all")
         expect(try StandInNode.run("recover", replica: #""stoppedByDamage": "a row""#), endsWith: 78, says: "has stopped its damaged")
@@ -56,7 +56,7 @@ extension ClusterTests {
     }
 
     private func expect(
-        _ run: (ending: ChildProcess.Ending, output: String), endsWith code: Int32, says text: String,
+        _ run: (ending: ChildProcess.ExitStatus, output: String), endsWith code: Int32, says text: String,
         _ location: SourceLocation = #_sourceLocation
     ) {
         #expect(run.ending == .exited(code), "\(run.output)", sourceLocation: location)
@@ -86,7 +86,7 @@ extension Cluster {
         try #require(pipe(&ends) == 0 && fcntl(ends[1], setPipeSize, 4096) > 0 && fcntl(ends[1], F_SETFL, O_NONBLOCK) == 0)
         if hasReader { _ = fcntl(ends[0], F_SETFD, FD_CLOEXEC) } else { Glibc.close(ends[0]) }
         let command = ["sh", "-c", #"exec "$@" 2>"$0""#, directory + "/tool.log", DecreeExecutable.path] + words
-        let tool = try Spawning.start(command, output: .descriptor(ends[1]))
+        let tool = try ProcessSpawner.start(command, output: .descriptor(ends[1]))
         Glibc.close(ends[1])
         var (output, byte, status) = (Data(), UInt8(0), Int32(-1))
         while hasReader, read(ends[0], &byte, 1) == 1 { output.append(byte) }

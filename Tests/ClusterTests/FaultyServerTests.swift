@@ -37,13 +37,13 @@ extension ClusterTests {
             #expect(output.contains(/out of bounds: power, Your server: lost writes [\d,]+\n/), "\(output)")
         }
 
-        @Test func powerCutDetectsReplyBeforeSyncCompletes() throws {
+        @Test func powerCutBenchmarkCatchesServerThatRepliesBeforeSync() throws {
             let words = benchmark("--scenarios power --sizes 100 101", server: try decree(preloading: Self.earlyAnswers))
             #expect(try Self.output(of: words, exitCode: 69).contains("out of bounds: power, Your server: lost writes"))
         }
 
         /// The wrapper script stays the server's parent, so this also checks that the kill reaches child processes.
-        @Test(.enabled(if: valkey != nil, "no Valkey")) func benchmarkFailsIfLossyControlServerLosesNothing() throws {
+        @Test(.enabled(if: valkey != nil, "no Valkey")) func powerCutBenchmarkFailsIfItsNegativeControlLosesNoWrites() throws {
             let script = "#!/bin/sh\n'\(try #require(valkey))' \"$@\" --appendfsync always\nexit\n"
             try script.write(toFile: folder + "/valkey-server", atomically: true, encoding: .utf8)
             chmod(folder + "/valkey-server", 0o755)

@@ -62,7 +62,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func continuousBackupKeepsGenerationFromBeforeLogGap() async throws {
+    @Test(.timeLimit(.minutes(3))) func continuousBackupNeverPrunesTheGenerationBeforeALogGap() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }", settings: "limits: { log-slots: 1000 }")) {
             cluster in
             try cluster.startAll()

@@ -64,7 +64,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func restoreBeforeFlushRecoversKeysIntoDifferentShards() async throws {
+    @Test(.timeLimit(.minutes(3))) func restoreToPointBeforeFlushRecoversKeysIntoNewShardLayout() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             cluster.insist("FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('one', function() return 1 end)")
@@ -101,7 +101,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func restoreIsRefusedIfSourcesLackPartOfAddedShard() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreFailsIfNoSourceHasKeysSplitOffAnAddedShard() async throws {
         let first = "  a: { keys: \"..m\", nodes: [dc1] }\n"
         try await withCluster(try Cluster(nodeCount: 2, shards: first)) { cluster in
             try cluster.startServing()
@@ -119,7 +119,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func restoreTakesMovedKeysFromNewShardIfOldShardLags() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreTakesMovedKeysFromNewShardIfOldShardPredatesSplit() async throws {
         let settings = "limits: { log-slots: 1000 }"
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }", settings: settings)) {
             cluster in
@@ -168,7 +168,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func shardsWithoutKeysBlockNeitherContinuousBackupNorRecovery() async throws {
+    @Test(.timeLimit(.minutes(3))) func backupAndRecoverDoNotWaitForMergedOrUnstartedShards() async throws {
         let first = "  a: { keys: \"..g\", nodes: [dc2, dc3] }\n  b: { keys: \"g..m\" }"
         try await withCluster(try Cluster(shards: first)) { cluster in
             try cluster.startAll()

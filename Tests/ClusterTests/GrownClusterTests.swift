@@ -37,7 +37,7 @@ extension ClusterTests {
     @Test(
         .timeLimit(.minutes(4)),
         arguments: Soak.sample(FirstNodesPast.allCases, oneIn: 3))
-    func firstNodeThatStartedSeparateClusterExitsWhenPeersReturn(past: FirstNodesPast) async throws {
+    func nodeThatAccidentallyFormedItsOwnClusterExitsWhenPeersReturn(past: FirstNodesPast) async throws {
         try await withCluster { cluster in
             let (first, files, image) = (cluster.nodes[0], FileManager.default, cluster.directory + "/image")
             let data = cluster.data(of: first)
@@ -98,7 +98,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func nodeRestoredAloneIsNotStoppedByItsFormerPeers() async throws {
+    @Test(.timeLimit(.minutes(4))) func nodeRestoredAloneKeepsServingWhenFormerPeersConnect() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()
             try cluster.grow()
@@ -116,7 +116,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func replacedNodeOfRestoredClusterIsNotStoppedByFormerPeer() async throws {
+    @Test(.timeLimit(.minutes(4))) func replacedNodeKeepsServingWhenPreRestorePeerConnects() async throws {
         try await withCluster(try Cluster(nodeCount: 4, shards: "  all: { keys: \"*\" }")) { cluster in
             try cluster.startAlone()
             try cluster.grow()

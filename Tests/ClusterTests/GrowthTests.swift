@@ -152,7 +152,7 @@ extension Cluster {
         let command = try ChildProcess([DecreeExecutable.path, "apply", "--config", configuration, "--wait", "60"], standardError: log)
         var (counted, isKilled) = ([String: Int](), false)
         let deadline = Deadline(180)
-        while command.poll() == nil, !deadline.isPast {
+        while command.poll() == nil, !deadline.hasPassed {
             for node in [nodes[0], nodes[nodes.count / 2]] {
                 for key in keys {
                     if case .integer? = try? RESPClient.ask(node.client, ["INCR", key], seconds: 6) { counted[key, default: 0] += 1 }

@@ -42,7 +42,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func newShardBootstrapsOnNodeWhoseLostReplicaWasMoved() async throws {
+        @Test(.timeLimit(.minutes(4))) func nodeThatLostItsDiskCanHostNewShardAfterItsReplicaMoved() async throws {
             try await withCluster(try Cluster(nodeCount: 4, shards: "  low: { keys: ..m, nodes: [dc1, dc2, dc3] }")) { cluster in
                 let moved = "  low: { keys: ..m, nodes: [dc1, dc2, dc4] }"
                 try cluster.startAll()
@@ -56,7 +56,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func shardOnUnrestoredVolumeRefusesCommandsAfterRestore() async throws {
+        @Test(.timeLimit(.minutes(4))) func shardLeftOutOfRestoreRefusesCommands() async throws {
             try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.., nodes: [dc3] }")) { cluster in
                 let backup = cluster.directory + "/backup"
                 try cluster.startAll()
@@ -75,7 +75,7 @@ extension ClusterTests {
         }
 
         /// The last node has no replica of the shard that identifies the cluster. Of four nodes, it has none of the map either.
-        @Test(.timeLimit(.minutes(4)), arguments: [3, 4]) func nodeWithDirectoryOfFormerClusterServesNoShard(nodeCount: Int) async throws {
+        @Test(.timeLimit(.minutes(4)), arguments: [3, 4]) func nodeWithOldClustersDirectoryServesNoShard(nodeCount: Int) async throws {
             let (identifying, other) = ShardID(name: "low") < ShardID(name: "high") ? ("low", "high") : ("high", "low")
             let shards = "  \(identifying): { keys: ..m, nodes: [dc1] }\n  \(other): { keys: m.., nodes: [dc\(nodeCount)] }"
             try await withCluster(try Cluster(nodeCount: nodeCount, shards: shards)) { cluster in
@@ -120,7 +120,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func restoredClusterRefusesAForgottenNodeThatStillRuns() async throws {
+        @Test(.timeLimit(.minutes(4))) func restoredClusterRefusesNodeStillRunningTheOldCluster() async throws {
             let (identifying, other) = ShardID(name: "low") < ShardID(name: "high") ? ("low", "high") : ("high", "low")
             let shards = "  \(identifying): { keys: ..m, nodes: [dc1] }\n  \(other): { keys: m.., nodes: [dc4] }"
             try await withCluster(try Cluster(nodeCount: 4, shards: shards)) { cluster in
@@ -167,7 +167,7 @@ extension ClusterTests {
         }
 
         @Test(.timeLimit(.minutes(4)), arguments: [false, true])
-        func shardThatLostItsSplitKeysFailsEveryHealthCheck(isSourceRemoved: Bool) async throws {
+        func healthChecksFailIfSplitTargetLosesItsData(isSourceRemoved: Bool) async throws {
             try await withCluster(try Cluster(shards: Self.whole)) { cluster in
                 let (first, lost) = (cluster.nodes[0], cluster.nodes[1])
                 try cluster.startAll()
@@ -193,7 +193,7 @@ extension ClusterTests {
         }
 
         /// A restored cluster's map has epoch 1, which does not override a node's cluster file.
-        @Test(.timeLimit(.minutes(4))) func preSplitClusterFileBootstrapsNoShardInRestoredCluster() async throws {
+        @Test(.timeLimit(.minutes(4))) func outdatedClusterFileDoesNotBootstrapEmptyShardAfterRestore() async throws {
             try await withCluster(try Cluster(shards: Self.whole)) { cluster in
                 let (lost, backup, oldFile) = (cluster.nodes[0], cluster.directory + "/backup", cluster.directory + "/old.yaml")
                 try cluster.writeConfiguration(shards: Self.whole, to: oldFile)
@@ -227,7 +227,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func losingMergedShardsOnlyReplicaLosesNoKeys() async throws {
+        @Test(.timeLimit(.minutes(4))) func losingSoleReplicaOfMergedAwayShardLosesNoKeys() async throws {
             let first = "  low: { keys: ..g }\n"
             let merged = "  middle: { keys: g..p, from: low, nodes: [dc2], into: high }\n  high: { keys: g.. }"
             try await withCluster(try Cluster(shards: "  low: { keys: ..p }\n  high: { keys: p.. }")) { cluster in
@@ -255,7 +255,7 @@ extension Cluster {
     }
 
     fileprivate func expectFailure(naming cause: String) {
-        var run: (ending: ChildProcess.Ending, output: String)?
+        var run: (ending: ChildProcess.ExitStatus, output: String)?
         let namesCause = Deadline(60).wait {
             run = try? Program.run([DecreeExecutable.path, "status", "--check", "--endpoint", "\(nodes[2].client)"])
             return run?.ending == .exited(2) && run?.output.contains(cause) == true

@@ -98,7 +98,7 @@ extension ClusterTests {
     }
 
     /// The same change makes the node create a new replica, which takes some time.
-    @Test(.timeLimit(.minutes(3))) func newNodeIsInClusterFileOnceStatusListsIt() async throws {
+    @Test(.timeLimit(.minutes(3))) func statusListsNewNodeOnlyAfterClusterFileIncludesIt() async throws {
         try await withCluster { cluster in
             let (node, ports) = (cluster.nodes[0], FreePorts.pick(2))
             let next = try cluster.startWithMap().replacing(Self.whole, with: Self.halves).replacing(
@@ -112,7 +112,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func mapSurvivesReplacedRemovedAndLostReplicas() async throws {
+    @Test(.timeLimit(.minutes(3))) func clusterMapSurvivesReplacementRemovalAndLossOfItsReplicas() async throws {
         try await withCluster(try Cluster(nodeCount: 4, shards: "  all: { keys: \"*\", nodes: [dc3, dc4] }")) { cluster in
             let former = try cluster.startWithMap()
             let (first, endpoint) = (cluster.nodes[0], ["--endpoint", "\(cluster.nodes[3].client)"])

@@ -62,7 +62,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func applyWaitsForLeaderOfShardInEarlierSplitOrMerge(isRemoval: Bool)
+    @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func applyPlanSucceedsDuringElectionInSplitOrMergedShard(isRemoval: Bool)
         async throws
     {
         try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in

@@ -23,7 +23,7 @@ extension Cluster {
 
     /// Starts a command as process 1 of new namespaces. Returns its process ID on the host, once it has printed `text`.
     fileprivate func startContainer(_ words: [String], until text: String) throws -> Int32 {
-        let parent = try start(nodes[0], with: container + ["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"] + words).identifier
+        let parent = try start(nodes[0], with: container + ["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"] + words).processID
         guard Deadline(60).wait(until: { logText(of: nodes[0]).contains(text) }),
             let child = Int32(try Program.run(["cat", "/proc/\(parent)/task/\(parent)/children"]).output.filter(\.isNumber))
         else { throw HarnessFailure(description: lastLines(nodes[0])) }
@@ -128,7 +128,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(2)), .enabled(if: hasContainers, "needs root, unshare, nsenter and ip"))
-    func serveAsProcessOneProtectsItsPortsAndExitsOnSIGTERM() async throws {
+    func serveAsPID1ProtectsItsPortsAndExitsOnSIGTERM() async throws {
         try await withCluster(try Cluster(nodeCount: 1)) { cluster in
             let node = cluster.nodes[0]
             let data = cluster.directory + "/data"

@@ -56,7 +56,7 @@ extension ClusterTests {
                 "table ip outside { chain leaving { type filter hook output priority 0; meta skgid 77 ip daddr != 127.0.0.1 drop; }; }"
             cluster.expect(try Program.run(inside + ["nft", rule]).ending == .exited(0), "nft refuses the rule")
             try cluster.startAll()
-            func attempt(_ words: [String]) throws -> (ending: ChildProcess.Ending, output: String) {
+            func attempt(_ words: [String]) throws -> (ending: ChildProcess.ExitStatus, output: String) {
                 let outside = ["setpriv", "--regid", "77", "--clear-groups", "env", "DECREE_PASSWORD=secret", DecreeExecutable.path]
                 let login = ["--endpoint", "127.0.0.1:7000", "--tls", folder + "/authority.pem", "--certificate", folder + "/operator.pem"]
                 return try Program.run(inside + outside + words + login, seconds: 120)

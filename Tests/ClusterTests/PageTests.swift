@@ -14,7 +14,7 @@ private let canIsolate = (try? Program.run(["unshare", "-rnpf", "--mount-proc", 
 extension ClusterTests {
     @Suite(.enabled(if: canIsolate && Program.path(of: "redis-cli") != nil, "needs redis-cli and user namespaces"))
     struct Pages {
-        private func run(_ path: String, retrySeconds: Int = 60) throws -> (ending: ChildProcess.Ending, output: String) {
+        private func run(_ path: String, retrySeconds: Int = 60) throws -> (ending: ChildProcess.ExitStatus, output: String) {
             try Program.run([root + "/scripts/run-page", path, DecreeExecutable.path, "\(retrySeconds)"], seconds: 500)
         }
 

@@ -92,7 +92,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func nodesStayProtectedWhenClusterFileLosesItsUsers() async throws {
+    @Test(.timeLimit(.minutes(3))) func nodesStillRequireLoginIfUsersVanishFromClusterFile() async throws {
         let users = "users: |\n  user default on >sesame ~* +@all\n"
         try await withCluster(try Cluster(nodeCount: 2, shards: oneShard, settings: users)) { cluster in
             let (first, second) = (cluster.nodes[0], cluster.nodes[1])
@@ -124,7 +124,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func singleNodeRefusesToStartAfterLosingACLChanges() async throws {
+    @Test(.timeLimit(.minutes(3))) func singleNodeRefusesToStartIfItsStoredACLChangesAreLost() async throws {
         let users = "users: |\n  user default on >sesame ~* +@all\n  user former on >old ~* +@all\n"
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: users)) { cluster in
             let node = cluster.nodes[0]
@@ -213,7 +213,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "redis-cli") != nil, "needs redis-cli"))
-    func nodeRefusesClientsWhileCertificatesAwaitRestart() async throws {
+    func nodeRefusesClientsUntilRestartEnablesClientCertificates() async throws {
         let certified = "tls: { certificates: ., clients: certified }"
         try await withCluster(try Cluster(shards: oneShard, settings: certified)) { cluster in
             let (last, file) = (cluster.nodes[2], cluster.directory + "/last.yaml")
@@ -273,7 +273,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
-    func clusterFileEditDuringStartIsNoticed() async throws {
+    func clusterFileEditedDuringStartupIsReloaded() async throws {
         let users = "users: |\n  user default on >sesame ~* &* +@all\n"
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: users + "  user app on >own\n")) { cluster in
             let (node, edited) = (cluster.nodes[0], cluster.directory + "/edited.yaml")
@@ -312,7 +312,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func disablingTLSIsRefusedUnlessPlainTextWasAcceptedFirst() async throws {
+    @Test(.timeLimit(.minutes(3))) func disablingTLSRequiresEnablingPlaintextFirst() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: "tls: { certificates: ., clients: certified }")) {
             cluster in
             let node = cluster.nodes[0]

@@ -35,7 +35,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func rangesMayChangeWhereNoKeyIsAffected() async throws {
+    @Test(.timeLimit(.minutes(2))) func shardRangesCanBeEditedIfNoStoredKeyChangesShard() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.whole)) { cluster in
             let node = cluster.nodes[0]
             try cluster.serve(Self.whole, writing: "a")

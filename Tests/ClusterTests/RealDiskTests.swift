@@ -42,7 +42,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: mountableFileSystems) func aFullDiskOnlyRefusesWrites(kind: String) async throws {
+        @Test(.timeLimit(.minutes(5)), arguments: mountableFileSystems) func fullDiskAllowsOnlyReadsAndDeletes(kind: String) async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: Self.shard, settings: "limits: { disk-reserve: 16MiB }")) { cluster in
                 let node = cluster.nodes[0]
                 defer { _ = try? runShell("umount --lazy dc1", in: cluster.directory) }

@@ -24,7 +24,7 @@ extension ClusterTests {
         /// A group below the floor takes no commands, so its level must rise without the absent member. Release 0.1.0 has no map, and
         /// founding one takes all nodes.
         @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all.dropFirst())
-        func dataDirectoriesOfEarlierReleasesServeWithOneNodeDown(released: ReleasedFiles) async throws {
+        func clusterServesOlderReleasesDataWithOneNodeDown(released: ReleasedFiles) async throws {
             try await withCluster { cluster in
                 try released.unpack("stopped", for: cluster)
                 let majority = Array(cluster.nodes.dropLast())

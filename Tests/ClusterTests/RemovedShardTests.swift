@@ -65,7 +65,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func restoreAcceptsRemovedShardThatBackupNeverHad() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreAcceptsClusterFileWithRemovedShardAbsentFromBackup() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  high: { keys: '*' }")) { cluster in
             try cluster.startAll()
             set(cluster, to: "kept")
@@ -102,7 +102,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func restoreWithPreMergeSourceKeepsWritesOfMergeTarget() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreKeepsPostMergeWritesDespiteStaleCopyOfSourceShard() async throws {
         try await withCluster(try Cluster(shards: "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., nodes: [dc2] }")) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "0", "x", "0")
@@ -187,7 +187,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4))) func restoreTakesFromOldCopyOnlyKeysThatNoNewerShardHas() async throws {
+    @Test(.timeLimit(.minutes(4))) func restoreUsesStaleCopyOnlyForKeysMissingFromNewerShards() async throws {
         let high = "  top: { keys: t.., nodes: [dc2] }\n"
         let first = high + "  low: { keys: ..m, nodes: [dc1] }\n  middle: { keys: m..t, nodes: [dc1] }"
         try await withCluster(try Cluster(shards: first)) { cluster in

@@ -25,7 +25,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func scriptCanWriteWithNewestCommandsAfterReadOnlyRuns() async throws {
+    @Test(.timeLimit(.minutes(3))) func previouslyReadOnlyScriptCanWriteWithNewestCommands() async throws {
         try await withCluster(try Cluster(settings: "reads: everywhere")) { cluster in
             try cluster.startServing()
             cluster.expect(Deadline(60).wait { cluster.holderCount(of: "shard1") == 2 }, "no read leases")

@@ -14,7 +14,7 @@ extension ClusterTests {
         for seed in first... {
             let cluster = try Cluster(shards: SecondOpinionRun.layouts[0])
             try await withCluster(cluster) { try SecondOpinionRun($0, seed: seed).run() }
-            if deadline.isPast || cluster.hasFailed { break }
+            if deadline.hasPassed || cluster.hasFailed { break }
         }
     }
 

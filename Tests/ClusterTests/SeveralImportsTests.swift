@@ -117,7 +117,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func importByScanIsNotCutOverAtReplicaThatLostItsPrimary() async throws {
+    func scanImportRefusesCutOverIfSourceReplicaLostItsPrimary() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: false)
             defer { sources.stop() }
@@ -198,7 +198,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"), arguments: [false, true])
-    func cutOverRestoresOnlyTheTTLsOfItsOwnImport(areCluster: Bool) async throws {
+    func cutOverLeavesTTLsOfOtherImportsSuspended(areCluster: Bool) async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: areCluster)
             defer { sources.stop() }
@@ -292,7 +292,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
-    func anImportWhoseFolderIsLostCanBeAbandoned() async throws {
+    func importCanBeAbandonedAfterItsStateDirectoryIsLost() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: false)
             defer { sources.stop() }
@@ -306,7 +306,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func importAppliesGTAndLTToTrueFieldExpiryTimes() async throws {
+    @Test(.timeLimit(.minutes(3))) func importEvaluatesFieldExpiryGTAndLTAgainstOriginalTimes() async throws {
         try await withCluster { cluster in
             try cluster.startAll()
             cluster.waitUntilServing(seconds: 60)

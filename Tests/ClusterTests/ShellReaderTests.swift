@@ -12,7 +12,7 @@ extension ClusterTests {
             let shell = try Shell(sqlite, cluster.data(of: node) + "/shard1/ledger.sqlite")
             _ = try shell.row("BEGIN; SELECT count(*) FROM log;")
             for _ in 0..<20 { cluster.insist("SET", "a:key", String(repeating: "x", count: 1 << 20)) }
-            let line = "process \(shell.identifier) (sqlite3) keeps a transaction open"
+            let line = "process \(shell.processID) (sqlite3) keeps a transaction open"
             func metric(is value: Int) -> Bool {
                 HTTPClient.get("/metrics", from: node.http)?.body.contains("decree_shard_long_reader{shard=\"shard1\"} \(value)") == true
             }
@@ -93,7 +93,7 @@ extension ClusterTests {
     /// An open transaction of another program blocks one replica. The node's log names the program, and the rest of the group continues.
     @Test(
         "names the sqlite3 shell that is in the way of a replica, and goes on when it has left", .timeLimit(.minutes(3)))
-    func sqliteShellThatBlocksReplicaIsNamedInLog() async throws {
+    func logNamesTheSQLiteShellThatBlocksAReplica() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
         // A reader blocks the replica only while less than twice the reserve is free. The reserve's file is not created in that case.
         var disk = statvfs()
@@ -113,7 +113,7 @@ extension ClusterTests {
             ] {
                 let shell = try Shell(sqlite, file)
                 cluster.expect(try shell.row(statements) == "1", "the shell has no transaction")
-                let line = "shard1: \(file) \(says) process \(shell.identifier) (sqlite3)"
+                let line = "shard1: \(file) \(says) process \(shell.processID) (sqlite3)"
                 var writes = 0
                 let isNamed = Deadline(60).wait {
                     writes += 1

@@ -23,7 +23,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(2))) func staleWALIndexKeptByReaderAcrossCrashHidesNoCommit() async throws {
+    @Test(.timeLimit(.minutes(2))) func staleWALIndexAfterCrashLosesNoCommit() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  all: { keys: '*' }")) { cluster in
             let node = cluster.nodes[0]
             let (ledger, copy) = (cluster.data(of: node) + "/all/ledger.sqlite", cluster.directory + "/index")

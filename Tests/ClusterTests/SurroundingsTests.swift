@@ -33,7 +33,7 @@ extension ClusterTests {
             defer { process.killAndWait() }
             cluster.expect(Deadline(30).wait { cluster.status(node) != nil }, "it does not serve")
             let files = try (0...2).map {
-                try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\(process.identifier)/fd/\($0)")
+                try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\(process.processID)/fd/\($0)")
             }
             cluster.expect(Set(files) == ["/dev/null"], "its log goes to \(files)")
         }
@@ -52,14 +52,14 @@ extension ClusterTests {
     }
 
     /// The lock file is closed only when the storage is freed, and most parts of a node hold a reference to that storage.
-    @Test(.timeLimit(.minutes(2))) func settingsChangeDeallocatesOldNodeDespiteBlockedClient() async throws {
+    @Test(.timeLimit(.minutes(2))) func blockedClientDoesNotLeakOldNodeAfterSettingsChange() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             let node = cluster.nodes[0]
             let blocked = try RESPClient(node.client, seconds: 30)
             try blocked.send([["BLPOP", "a:jobs", "0"]])
             try cluster.apply(shards: Cluster.usualShards, settings: "request-timeout: 7s")
-            let folder = "/proc/\(cluster.process(node)?.identifier ?? 0)/fd"
+            let folder = "/proc/\(cluster.process(node)?.processID ?? 0)/fd"
             func lockCount() -> Int {
                 ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).count {
                     (try? FileManager.default.destinationOfSymbolicLink(atPath: "\(folder)/\($0)"))?.hasSuffix("/LOCK") == true
@@ -118,13 +118,13 @@ extension ClusterTests {
     }
 
     private func limitOpenFiles(of process: ChildProcess, to count: Int) throws {
-        let (ending, output) = try Program.run(["prlimit", "--pid", "\(process.identifier)", "--nofile=\(count):"])
+        let (ending, output) = try Program.run(["prlimit", "--pid", "\(process.processID)", "--nofile=\(count):"])
         guard ending == .exited(0) else { throw HarnessFailure(description: "prlimit: \(output)") }
     }
 
     /// Simulates libfaketime, which sets a variable. That loses the arguments only with a static runtime, so clear them for a dynamic one.
     @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "clang") != nil, "no C compiler"))
-    func argumentsSurviveAPreloadedLibraryThatSetsAVariable() async throws {
+    func commandLineArgumentsSurviveSetenvInPreloadedLibrary() async throws {
         try await withCluster(try Cluster(nodeCount: 1)) { cluster in
             try cluster.script(
                 """

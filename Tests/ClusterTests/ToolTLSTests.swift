@@ -36,7 +36,7 @@ extension ClusterTests {
 
     @Test(
         .timeLimit(.minutes(3)), .enabled(if: Program.path(of: "openssl") != nil && RedisServer.program != nil, "needs openssl and Redis"))
-    func importVerifiesAnnouncedPrimariesAgainstGivenHostName() async throws {
+    func importChecksCertificatesOfAllPrimariesAgainstHostInURL() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.makeCertificateWithoutAddress()
             try cluster.startAll()

@@ -20,7 +20,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func replacedNodeGetsReplicasMissingFromItsOutdatedFile() async throws {
+    @Test(.timeLimit(.minutes(3))) func replaceRecreatesReplicasThatOutdatedClusterFileOmits() async throws {
         let shards = "  all: { keys: \"*\", nodes: [dc1, dc2, dc3] }"
         try await withCluster(try Cluster(nodeCount: 4, shards: shards)) { cluster in
             try cluster.startAll()
@@ -44,7 +44,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func balanceApplySpreadsLeadersAndSplitsShards() async throws {
+    @Test(.timeLimit(.minutes(3))) func balanceCommandSpreadsLeadersAndSplitsShards() async throws {
         let shards = "  # all at first\n" + ["a", "b", "c"].map { "  s\($0): { keys: \"\($0)*\", leader: dc1 }" }.joined(separator: "\n")
         try await withCluster(try Cluster(shards: shards)) { cluster in
             try cluster.startServing()

@@ -5,7 +5,7 @@ import Testing
 extension ClusterTests {
     private static let twoShards = "  low: { keys: ..m }\n  high: { keys: m.. }"
 
-    @Test(.timeLimit(.minutes(3))) func decreeWaitsListsRunningScriptAndOneKillStopsIt() async throws {
+    @Test(.timeLimit(.minutes(3))) func runningScriptAppearsInDecreeWaitsAndScriptKillStopsIt() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, settings: "request-timeout: 60s\n")) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "z", "1")
@@ -28,7 +28,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func aScriptScansAndDeletesAcrossShardsInFewPages() async throws {
+    @Test(.timeLimit(.minutes(3))) func crossShardScanInScriptUsesFewPagesOfBoundedSize() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.twoShards, settings: "request-timeout: 60s\n")) { cluster in
             try cluster.startAll()
             cluster.insist("EVAL", "for i = 1, 1500 do redis.call('MSET', 'a' .. i, 1, 'z' .. i, 1) end", "0")

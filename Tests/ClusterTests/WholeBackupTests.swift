@@ -55,7 +55,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func multiShardBackupWithoutLeadersNeedsWithoutMajorityFlag() async throws {
+    @Test(.timeLimit(.minutes(3))) func leaderlessBackupIsRefusedUnlessWithoutMajorityFlagIsGiven() async throws {
         try await withCluster { cluster in
             try cluster.startServing()
             cluster.kill(Array(cluster.nodes.dropLast()))

@@ -18,7 +18,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3))) func sqlRefusesDamagedValueInNodeOrBackup() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlToolFailsOnCorruptValueInNodeOrBackup() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let node = cluster.nodes[0]
             let query = "\"SELECT value FROM strings WHERE key = 'balance'\""
@@ -78,7 +78,7 @@ extension ClusterTests {
     }
 
     /// With `.bail on`, SQLite 3.52 and 3.53 exit with 0 after a statement that is passed with `-cmd`.
-    @Test(.timeLimit(.minutes(2))) func sqlCommandPassesNoStatementViaShellsCmdOption() async throws {
+    @Test(.timeLimit(.minutes(2))) func sqlToolPassesOnlyDotCommandsInSQLiteCmdOption() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.startAll()
             cluster.insist("SET", "k", "v")

@@ -34,7 +34,7 @@ import Testing
         for text in ["", "frame", String(repeating: "x", count: 1_400)] {
             let frame = ByteBuffer(string: text)
             let datagram = try seal(&sealer, frame)
-            #expect(datagram.readableBytes == frame.readableBytes + SealedDatagram.overhead)
+            #expect(datagram.readableBytes == frame.readableBytes + SealedDatagram.overheadBytes)
             #expect(SealedDatagram.isSealed(datagram) && SealedDatagram.sender(of: datagram) == 3)
             try expect(&opener, datagram, frame)
             refuse(&opener, datagram, .replayed)

@@ -44,7 +44,7 @@ struct ScenarioTests {
         }
     }
 
-    @Test func leaseOutlastingItsGrantsYieldsShortestCounterexample() throws {
+    @Test func explorerFindsShortestStaleReadIfLeaseOutlastsGrants() throws {
         guard case .violated(let example) = Exploration(.shortGrants).run(statesMax: 1 << 20, progress: { _ in }) else {
             Issue.record("a stale read is not found")
             return
@@ -65,7 +65,7 @@ struct ScenarioTests {
         try expectComplete(.merge(attempts: 2, writes: 1))
     }
 
-    @Test(arguments: [false, true]) func shardRestartedEmptyDoesNotServeKeysThatMovedAway(isMerge: Bool) throws {
+    @Test(arguments: [false, true]) func wipedShardDoesNotServeKeysThatMovedAway(isMerge: Bool) throws {
         try expectComplete(.loss(attempts: 2, writes: 1, isMerge: isMerge))
     }
 

@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 20]) func scatteredDeletesFitIntoTheReserve(keysOfCommand: Int) throws {
+    @Test(arguments: [1, 20]) func scatteredKeyDeletesFitInDiskReserve(keysOfCommand: Int) throws {
         let fill = (10_000..<11_800).map { "SET \($0) " + String(repeating: "x", count: 1200) }
         try run(fill: fill, deletes: commands("DEL", namesOfEach: keysOfCommand, distance: 3))
         #expect(try rowCount(of: "key_values") == 1200)
@@ -153,7 +153,7 @@ import Testing
     }
 
     /// Half of the 16 MiB above twice the reserve is enough for about 400 changes, and half of that for about 200.
-    @Test(arguments: [(false, 1...1), (true, 151...205)]) func onlyBusyReplicasShareTheFreeSpace(
+    @Test(arguments: [(false, 1...1), (true, 151...205)]) func freeSpaceIsDividedOnlyAmongBusyReplicas(
         isOtherBusy: Bool, writtenCounts: ClosedRange<Int64>
     ) throws {
         let (replica, other) = (try open(replicaCount: 64), try open(replicaCount: 64, shard: "other"))
@@ -178,7 +178,7 @@ import Testing
     }
 
     /// The other shards need the rest for their deletes.
-    @Test func openReaderOnFullDiskCostsAboutHalfOfFreeSpace() throws {
+    @Test func walGrowthUnderOpenReaderStopsNearHalfOfFreeSpace() throws {
         machine.disk.setCapacity(bytes: 48 << 20)
         let replica = try open(reserve: 64 << 20, replicaCount: 8)
         defer { replica.close() }
@@ -228,13 +228,13 @@ import Testing
         #expect(reports.seen.failures.isEmpty)
     }
 
-    @Test func stalledSingleEntryBatchDoesNotRequestReopen() throws {
+    @Test func stalledOneEntryBatchIsNotReportedAsOversized() throws {
         try stallBatch(of: commands("DEL", namesOfEach: 600, distance: 3)).close()
         #expect(reports.seen.oversizedBatchesAfter.isEmpty)
     }
 
     /// Half of a replica's share of the reserve is 512 KiB.
-    @Test(arguments: [true, false]) func shrinkingOnFullDiskStaysWithinShareOfReserve(isOfElements: Bool) throws {
+    @Test(arguments: [true, false]) func tableShrinksOnFullDiskWithinItsShareOfDiskReserve(isOfElements: Bool) throws {
         try openBeforeShrinking(isOfElements: isOfElements).close()
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 32 << 20)
         let replica = try open(reserve: 64 << 20, replicaCount: 64)
@@ -306,7 +306,7 @@ import Testing
     }
 
     /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.
-    @Test func aReplicaKeepsToItsShareOfTheReserve() throws {
+    @Test func batchSizeIsLimitedByReplicaShareOfDiskReserve() throws {
         machine.disk.setCapacity(bytes: 8 << 20)
         let replica = try open(reserve: 128 << 20, replicaCount: 8)
         defer { replica.close() }

@@ -25,7 +25,7 @@ import Testing
         #expect((1..<50).contains(lost))
     }
 
-    @Test func contentsOfUnsyncedDirectoryAreLostWithIt() throws {
+    @Test func crashThatLosesUnsyncedDirectoryAlsoLosesItsContents() throws {
         var lost = 0
         for seed: UInt64 in 1...50 {
             let disk = SimulatedDisk(seed: seed)

@@ -16,7 +16,7 @@ import Testing
     }
 
     /// Two for the directories, four for the ledger, three for the table, and one for its checksum file.
-    @Test func aNewReplicaTakesTenSyncs() throws {
+    @Test func creatingAReplicaCostsTenSyncs() throws {
         let machine = try Machine(seed: 1)
         let syncCount = Atomic<Int>(0)
         machine.disk.watch { operation in
@@ -28,7 +28,7 @@ import Testing
     }
 
     /// The template file is created once, at some real time of day. A simulation must not see that time.
-    @Test func newLedgerContainsOnlySimulatedTime() throws {
+    @Test func newLedgerContainsNoRealTimestamps() throws {
         let machine = try Machine(seed: 1)
         let replica: OpenReplica = try open(on: machine)
         defer { withExtendedLifetime(replica) {} }

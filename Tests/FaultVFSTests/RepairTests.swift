@@ -29,7 +29,7 @@ import Testing
         #expect(replica.machine.disk.names(in: "/node/shard1/snapshots").isEmpty)
     }
 
-    @Test func tableWithDamagedSessionsIsNotRepaired() throws {
+    @Test func tableWithCorruptSessionsFailsToOpen() throws {
         let replica = try RepairableReplica()
         try replica.spoilTable(at: 6 * 4096, with: zeros(4096))
         #expect(throws: StorageError.self) { _ = try replica.open() }
@@ -58,7 +58,7 @@ import Testing
         try replica.expectNothingLost()
     }
 
-    @Test func aReplicaWithPeersRepairsOnceItHasSpace() throws {
+    @Test func replicaWithPeersPostponesRepairUntilDiskHasSpace() throws {
         let replica = try RepairableReplica(memberCount: 3)
         try replica.spoilIndex()
         try replica.open().close()
@@ -136,7 +136,7 @@ import Testing
         reopened?.close()
     }
 
-    @Test func damagePastLogEndFoundWhileRunningIsRepairedAfterKill() throws {
+    @Test func damagePastLogEndSeenBeforeAKillIsRepairedAtRestart() throws {
         let replica = try RepairableReplica(memberCount: 3)
         let running = try replica.open()
         running.ledger.commit(LedgerWrite(number: 1, entries: (303...390).map { set($0, "later", RepairableReplica.value($0)) }))

@@ -50,7 +50,7 @@ import Testing
     }
 
     /// After a failed sync, SQLite treats its pages as clean. Only what was synced before the failure is reliable.
-    @Test func aFailedSyncLosesNothingThoughItsPagesLookClean() throws {
+    @Test func failedSyncLosesNoDataThoughSQLiteMarksPagesClean() throws {
         let spoilt = try spoil(.failedSync, [.sync], kind: .inputOutput)
         #expect(spoilt.failures > 10)
     }

@@ -141,7 +141,7 @@ import Testing
 
     /// The log may lose only rows that the table holds durably. So a lack of space must trigger a checkpoint of the table, which would
     /// otherwise be due much later.
-    @Test func lowSpaceCheckpointsTableImmediatelyAndKeepsReserve() throws {
+    @Test func lowDiskSpaceForcesTableCheckpointAndKeepsReserve() throws {
         let replica = try open()
         setFree(1_000_000)
         executor.runDelayed()

@@ -84,14 +84,14 @@ struct SnapshotRoomTests {
         #expect(files() == ["incoming-9.part"])
     }
 
-    @discardableResult private func make(_ replica: OpenReplica) -> SnapshotOffer? {
+    @discardableResult private func make(_ replica: OpenReplica) -> SnapshotDescriptor? {
         replica.snapshots.findOrMakeSnapshot(atLeast: .none, mustBeNew: true)
         guard let offer = reports.seen.offers.last ?? nil else { return nil }
         replica.snapshots.recordVerificationResult(offer.slot, .confirmedByQuorum)
         return offer
     }
 
-    private func readEnd(of offer: SnapshotOffer?, _ replica: OpenReplica) throws {
+    private func readEnd(of offer: SnapshotDescriptor?, _ replica: OpenReplica) throws {
         let offer = try #require(offer)
         replica.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: offer.slot, offset: offer.byteCount - 1))
     }
@@ -187,7 +187,7 @@ struct SnapshotRoomTests {
         #expect(files() == [])
     }
 
-    @Test(arguments: [false, true]) func keptSnapshotIsDeletedBeforeWritesAreRefused(isRestarted: Bool) throws {
+    @Test(arguments: [false, true]) func cachedSnapshotIsDeletedToFreeSpaceBeforeWritesAreRefused(isRestarted: Bool) throws {
         var replica = try filled()
         defer { replica.close() }
         let offer = make(replica)
@@ -245,7 +245,7 @@ struct SnapshotRoomTests {
         #expect(files() == ["incoming-9.part"])
     }
 
-    @Test func smallerIncomingSnapshotReplacesOneThatNeverFits() throws {
+    @Test func oversizedIncomingSnapshotDoesNotBlockASmallerOne() throws {
         let replica = try filled()
         defer { replica.close() }
         replica.snapshots.store(chunk(at: 0, of: .max))

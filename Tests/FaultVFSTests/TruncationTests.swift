@@ -18,7 +18,7 @@ import Testing
         var limits = StorageLimits()
         limits.entriesPerBatchMax = Self.keys.count
         limits.tableFramesPerCheckpoint = 600
-        machine.vfs.pacing = FileLayer.Pacing()
+        machine.vfs.pacing = FileLayer.WritePacing()
         let executor = InlineExecutor()
         return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
@@ -67,7 +67,7 @@ import Testing
     /// The first commit after a checkpoint truncates the log to its limit, and SQLite ignores errors of that truncation.
     @Test func checkpointFailsAfterFailedSyncInChunkedWALTruncation() throws {
         let machine = try Machine(seed: 0)
-        machine.vfs.pacing = FileLayer.Pacing()
+        machine.vfs.pacing = FileLayer.WritePacing()
         let connection = try Connection(path: "/node/table-rows.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)
         _ = try connection.text("PRAGMA journal_mode = WAL")
         try connection.execute("PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 65536; CREATE TABLE rows (bytes BLOB)")

@@ -63,7 +63,7 @@ import Testing
     }
 
     /// A read that gave up on the lock during the first poll would queue behind the read that waits for the disk.
-    @Test(arguments: [true, false]) func readsRetryLockWhileMissedPageIsPending(isOnItsWay: Bool) {
+    @Test(arguments: [true, false]) func inlineReadsRetryTheLockOnlyWhileAPageIsLoading(isOnItsWay: Bool) {
         #expect(inline("GET key3") != nil && !table.retriesLockForReads)
         machine.vfs.refusal = { isOnItsWay ? .pending(offset: $0) : .needsBlockingRead }
         #expect(inline("GET key900") == nil)
@@ -110,7 +110,7 @@ import Testing
         #expect(recorder.seen.outcomes.map(\.outcome) == Array(repeating: .integer(0), count: 10))
     }
 
-    @Test func entryFallsBackToBlockingReadIfPageStaysPending() {
+    @Test func applyFallsBackToBlockingReadIfPageNeverArrives() {
         machine.vfs.refusal = { .pending(offset: $0) }
         table.apply([set(2003, "key900", "cold")])
         for _ in 0..<600 { thread.runDelayed() }
@@ -179,7 +179,7 @@ import Testing
         #expect(offsets.count >= 5)
     }
 
-    @Test(arguments: [1, 10]) func entriesPrefetchTheirPagesTogether(runLength: Int) throws {
+    @Test(arguments: [1, 10]) func pagesOfQueuedLogEntriesArePrefetchedTogether(runLength: Int) throws {
         var offsets: Set<Int64> = []
         machine.vfs.refusal = { offsets.insert($0).inserted ? .pending(offset: $0) : nil }
         let entries = (1...10).map { entry(2002 + $0, .request("APPEND key\(190 * $0) !")) }

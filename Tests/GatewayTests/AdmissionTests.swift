@@ -64,7 +64,7 @@ import Testing
         for client in [first, late] { #expect(try (180...220).contains(client.received().count { $0 == "+" })) }
     }
 
-    @Test func pipelineKeepsItsShareDespiteOthersManyKeyCommands() throws {
+    @Test func multiKeyCommandsOfOtherClientsDoNotStarveAPipeline() throws {
         for _ in 0..<3 { try TestClient(beside: first).send(lines("DEL" + String(repeating: " k", count: 1000), times: 1)) }
         try first.send(lines("SET a 1", times: 150))
         #expect(service.waitingCount == 3 + 25)

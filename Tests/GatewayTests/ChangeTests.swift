@@ -51,7 +51,7 @@ import Testing
         #expect(!client.service.reportsChanges)
     }
 
-    @Test func prefixMatchingWorksAtMaximumPrefixCount() throws {
+    @Test func broadcastTrackingMatchesKeysAtMaximumPrefixCount() throws {
         let client = try tracker("BCAST", "PREFIX", "z")
         try client.send(request(["CLIENT", "TRACKING", "ON", "BCAST"] + (1..<10_000).flatMap { ["PREFIX", "\($0):"] }))
         #expect(try client.received() == "+OK\r\n")
@@ -136,7 +136,7 @@ import Testing
         #expect(try client.received() == "+OK\r\n" + invalidated("a"))
     }
 
-    @Test func scriptReadsAreTrackedAndNoLoopHidesItsWrites() throws {
+    @Test func trackingCoversScriptReadsAndNOLOOPSkipsScriptWrites() throws {
         let client = try tracker("NOLOOP")
         client.service.answersAtOnce = false
         let script = "redis.call('get', 'a') redis.call('get', 'b') redis.call('get', 'c') redis.call('set', 'c', 1) return 1"

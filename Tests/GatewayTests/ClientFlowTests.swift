@@ -31,7 +31,7 @@ import Testing
         flow.beginRequestBatch()
         for _ in 0..<3 {
             pauses.append(pause())
-            flow.countRequest()
+            flow.recordRequestStarted()
         }
         #expect(pauses == [nil, nil, .yieldingToOtherClients])
         flow.beginRequestBatch()
@@ -39,9 +39,9 @@ import Testing
         #expect(pauses == [nil, .tooManyUnansweredCommands])
     }
 
-    @Test mutating func clientIsThrottledWhenAllRepliesWereBusy() {
-        flow.inputReceived()
-        flow.countRequest()
+    @Test mutating func clientIsThrottledIfEveryReplyWasABusyError() {
+        flow.recordSocketRead()
+        flow.recordRequestStarted()
         flow.countBusyReply()
         let waits = [flow.throttleIfAllRepliesWereBusy(), flow.throttleIfAllRepliesWereBusy()]
         #expect(waits == [true, false])
@@ -50,8 +50,8 @@ import Testing
         #expect(flow.mayReadFromSocket(bufferedBytes: 0) { true })
     }
 
-    @Test mutating func socketReadsDuringReplyBacklogNeedSharedBufferSpace() {
-        flow.setPauseReason(.replyBacklog)
+    @Test mutating func backloggedClientIsReadOnlyWhileSharedBufferHasSpace() {
+        flow.setPauseReason(.tooManyUnsentReplyBytes)
         #expect(flow.mayReadFromSocket(bufferedBytes: 1000) { true } && !flow.mayReadFromSocket(bufferedBytes: 0) { false })
         flow.setPauseReason(.tooManyUnansweredCommands)
         #expect(flow.mayReadFromSocket(bufferedBytes: 99) { false } && !flow.mayReadFromSocket(bufferedBytes: 100) { true })

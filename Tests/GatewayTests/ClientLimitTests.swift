@@ -56,7 +56,7 @@ struct ClientLimitTests {
         #expect(try TestClient(beside: surplus).ask("DECREE", "CONFIG") == "$0\r\n\r\n")
     }
 
-    @Test func toolEvictsSilentClientFromReservedConnection() throws {
+    @Test func adminClientEvictsSilentClientFromReservedConnection() throws {
         let surplus = try TestClient(beside: try onlyClient())
         let tool = try TestClient(beside: surplus)
         #expect(try surplus.received() == Self.refusal)
@@ -83,7 +83,7 @@ struct ClientLimitTests {
     }
 
     @Test(arguments: [["SUBSCRIBE", "news"], ["BLPOP", "jobs", "0"], ["SET", "unanswered", "1"], ["MONITOR"], ["DECREE", "CONFIG"]])
-    func idleTimeoutSparesWaitingListeningAndToolClients(words: [String]) throws {
+    func idleTimeoutExemptsWaitingSubscribedAndAdminClients(words: [String]) throws {
         var settings = ClusterSettings()
         settings.idleTimeoutSeconds = 1
         let spared = try TestClient(settings: settings)

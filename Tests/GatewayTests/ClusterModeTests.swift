@@ -26,7 +26,7 @@ import Testing
     private func reach(_ peers: UInt16...) {
         let seen = ReachabilitySample(
             cluster: cluster, ownNode: cluster.nodes[0], reachablePeers: Set(peers.map { NodeID(rawValue: $0) }),
-            reachesMajority: !peers.isEmpty,
+            canReachMajority: !peers.isEmpty,
             unreachableShardCount: 0,
             isNodeShuttingDown: false)
         for _ in 0..<15 {
@@ -84,7 +84,7 @@ import Testing
         #expect(try TestClient(beside: client).ask("DBSIZE").hasPrefix(hasMap ? "-CLUSTERDOWN" : ":1"))
     }
 
-    @Test func writeAfterReadonlyRedirectsClusterClient() throws {
+    @Test func writeAfterREADONLYGetsMOVEDInClusterMode() throws {
         reach(2, 3)
         let (promoted, replica) = (try TestClient(beside: client), try TestClient(beside: client))
         _ = try [promoted.ask("READONLY"), replica.ask("READONLY")]
@@ -113,7 +113,7 @@ import Testing
         #expect(try asking.received().contains(":16383 *4 h :7003"))
     }
 
-    @Test func onlyPrimaryIgnoresReadonlyAndCountsSubscribers() throws {
+    @Test func readonlyIsIgnoredAndSubscribersAreCountedOnlyOnPrimary() throws {
         reach(2, 3)
         let subscriber = try TestClient(beside: client)
         _ = try [subscriber.ask("SUBSCRIBE", "c"), client.ask("READONLY")]

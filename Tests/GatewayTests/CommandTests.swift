@@ -242,7 +242,10 @@ private let exchanges: [Exchange] = [
     @Test func administrationRepliesHaveStableFormat() throws {
         let client = try TestClient()
         let replies: [(AdministrationReply, String)] = [
-            (.snapshot(SnapshotOffer(slot: Slot(9), byteCount: 4096, fileHash: .max)), "*3\r\n:9\r\n:4096\r\n$16\r\nffffffffffffffff\r\n"),
+            (
+                .snapshot(SnapshotDescriptor(slot: Slot(9), byteCount: 4096, fileHash: .max)),
+                "*3\r\n:9\r\n:4096\r\n$16\r\nffffffffffffffff\r\n"
+            ),
             (.encodedResult([0x61, 0x0D]), "$2\r\na\r\r\n"), (.encodedResult([]), "$0\r\n\r\n"),
             (.refused("NOTLEADER shard1 is led by dc2: ask there"), "-NOTLEADER shard1 is led by dc2: ask there\r\n"),
             (.notLeader(nil), "-NOTLEADER this node does not lead the shard\r\n"),

@@ -160,7 +160,7 @@ import Testing
         #expect(try client.ask("BITCOUNT", "difference") == ":0\r\n")
     }
 
-    @Test func aScriptLogsAPFADDOrItsResultWhicheverIsShorter() throws {
+    @Test func scriptReplicatesShorterOfPFADDAndItsResult() throws {
         let script = "for i = 1, 100 do redis.call('PFADD', 'h', string.rep('x', 100000) .. i) end return redis.call('PFADD', 'h', 'short')"
         let (reply, result) = try ScriptShard().evaluate(script)
         #expect(reply == ":1\r\n")
@@ -177,7 +177,7 @@ import Testing
         let result = try ScriptShard(requestTimeout: 600_000).evaluate(script).result
         #expect(Command.mutation(.transaction(result.transactionWithReadChecks)).byteCount < 500_000)
         var rows = MemoryRows()
-        for write in result.transactionWithReadChecks.writes { _ = try Interpreter().perform(write.erased, slot: 1, on: &rows) }
+        for write in result.transactionWithReadChecks.writes { _ = try Interpreter().perform(write.typeErased, slot: 1, on: &rows) }
         let logged = try #require(try rows.value(of: Array("h".utf8)))
         #expect(try logged == result.writtenRows.first?.row?.string().bytes)
     }

@@ -113,7 +113,7 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
     }
 
     /// If another node's answer lacks numbers, the command fails and the process does not crash.
-    @Test func dumpOfIncompletePeerAnswerReturnsNull() throws {
+    @Test func dumpReturnsNullIfPeerAnswerIsIncomplete() throws {
         let client = try TestClient()
         func isDumped(_ kind: Collection.Kind, _ numbers: [Int64?], _ items: [[UInt8]?]) throws -> Bool {
             client.service.replies = [.outcome(.items([.integer(Int64(kind.rawValue)), .integers(numbers), .values(items)]))]

@@ -92,7 +92,7 @@ import Testing
     /// Caches a script by sending it with `EVAL`, and returns its hash.
     private func loadedScript() throws -> String {
         _ = try usedKeys(request("EVAL", "s", "0"))
-        return String(decoding: SHA1.hexadecimal(Array("s".utf8)), as: UTF8.self)
+        return String(decoding: SHA1.hexDigest(Array("s".utf8)), as: UTF8.self)
     }
 
     @Test func aCommandWithoutKeyPositionsUsesNoKeys() throws {

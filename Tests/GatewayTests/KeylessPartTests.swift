@@ -21,7 +21,7 @@ import Testing
         return replies.replacing("\r\n", with: " ")
     }
 
-    @Test func flushQueuedBeforeSplitIsRoutedAsOneTransaction() throws {
+    @Test func flushQueuedInMULTIStaysOneTransactionAfterShardSplit() throws {
         let client = try TestClient()
         _ = try client.ask("MULTI")
         #expect(try client.ask("FLUSHDB") == "+QUEUED\r\n")
@@ -39,7 +39,7 @@ import Testing
         #expect(replies == "+OK +QUEUED +QUEUED *2 +OK \(reply) +OK +QUEUED *1 :2 ")
     }
 
-    @Test func selectInTransactionDoesNotUndoLaterSelect() throws {
+    @Test func selectQueuedInMULTIDoesNotOverrideSelectAfterEXEC() throws {
         let replies = try replies(to: ["MULTI", "SET a 1", "SELECT 0", "EXEC", "SELECT 1", "GET a", "GET a"], inFlight: 1)
         #expect(replies == "+OK +QUEUED +QUEUED *2 +OK +OK +OK $-1 $-1 ")
     }

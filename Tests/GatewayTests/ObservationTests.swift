@@ -28,7 +28,7 @@ struct ObservationTests {
         #expect(info.contains("total_error_replies:2\r\n") && info.contains("rejected_calls=0,failed_calls=1\r\n"))
     }
 
-    @Test func infoCountsCommandsAndKeys() throws {
+    @Test func infoReportsKeyspaceAndCommandStatistics() throws {
         let client = try TestClient()
         _ = try client.ask("SET", "a", "1")
         _ = try client.ask("SET", "b", "1")

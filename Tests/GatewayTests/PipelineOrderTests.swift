@@ -60,7 +60,7 @@ import Testing
         #expect(sent.count == 2)
     }
 
-    @Test func singleShardReadsOverlapAgainAfterCrossShardRead() throws {
+    @Test func singleShardReadsRunConcurrentlyAgainAfterCrossShardRead() throws {
         (client.service.shardCount, client.service.hasShardForEachLetter) = (2, true)
         for line in ["MGET a b", "GET a"] { try client.send(lines(line)) }
         client.service.answer()
@@ -69,7 +69,7 @@ import Testing
         #expect(sent.count == 3)
     }
 
-    @Test func heldCrossShardWriteIsSentAfterDisconnect() throws {
+    @Test func queuedCrossShardWriteIsSentEvenIfClientDisconnects() throws {
         (client.service.shardCount, client.service.hasShardForEachLetter) = (2, true)
         for _ in 0..<2 { try client.send(lines("MSET a 1 b 1")) }
         client.channel.close(promise: nil)
@@ -85,7 +85,7 @@ import Testing
         #expect(try client.received() == lines("+OK") + lines("$1;1;:0", times: 5) + lines("+OK;$1;2"))
     }
 
-    @Test func manyTrailingReadsWaitForWritesAndBypassLog() throws {
+    @Test func longRunOfReadsWaitsForEarlierWriteAndBypassesLog() throws {
         try client.send(lines("SET a 1") + lines("GET a", times: 9))
         #expect(sent == ["write"])
         client.service.answer()
@@ -94,7 +94,7 @@ import Testing
         #expect(sent == ["write"] + Array(repeating: "read", count: 9), "a later write waits for them")
     }
 
-    @Test func readAfterLoggedReadWaitsAndBypassesLog() throws {
+    @Test func readWaitsForEarlierLoggedReadAndThenBypassesLog() throws {
         try client.send(lines("SET a 1;GET a"))
         client.service.answer()
         try client.send(lines("GET a"))
@@ -117,7 +117,7 @@ import Testing
         return try client.received()
     }
 
-    @Test(arguments: [true, false]) func scriptThatWritesSendsLaterScriptsThroughLog(isLaterAnsweredFirst: Bool) throws {
+    @Test(arguments: [true, false]) func scriptsPipelinedBehindAWritingScriptAreResentThroughLog(isLaterAnsweredFirst: Bool) throws {
         try client.send(lines("EVAL x 1 a", times: 3))
         #expect(try answer(with: 1) == ":1\r\n")
         if isLaterAnsweredFirst { try answer(1, with: 0) }
@@ -128,7 +128,7 @@ import Testing
         #expect(try answer(with: 2) + answer(with: 3) == lines(":2;:3"))
     }
 
-    @Test func scriptFoundToWriteIsSentAfterDisconnect() throws {
+    @Test func scriptTriedAsReadIsResentAsWriteEvenIfClientDisconnects() throws {
         try client.send(lines("EVAL x 1 a"))
         client.channel.close(promise: nil)
         client.channel.embeddedEventLoop.run()
@@ -143,7 +143,7 @@ import Testing
         try answer(with: 1, isRead: false)
     }
 
-    @Test func writingScriptIsTriedAsReadAfterEightReadOnlyRuns() throws {
+    @Test func scriptThatWroteIsTriedAsReadAgainAfterEightReadOnlyRuns() throws {
         try teachWriter()
         for _ in 0..<9 {
             try client.send(lines("EVAL w 1 a"))
@@ -152,7 +152,7 @@ import Testing
         #expect(Array(sent.dropFirst(2)) == Array(repeating: "amongProcedures", count: 8) + ["tried"])
     }
 
-    @Test func readOnlyScriptsEnterLogOnlyWhenPipelinedWithWriter() throws {
+    @Test func readOnlyScriptUsesLogOnlyIfPipelinedBehindWritingScript() throws {
         try teachWriter()
         try client.send(lines("EVAL r 1 a"))
         try client.send(lines("EVAL w 1 a;EVAL r 1 a"))
@@ -185,7 +185,7 @@ import Testing
     }
 
     @Test(arguments: [(1, 9), (100_000, 1)])
-    func witnessAllowsMoreLoggedReadsAfterSmallReplies(byteCount: Int, expected: Int) throws {
+    func witnessPipelinesMoreReadsThroughLogIfRepliesAreSmall(byteCount: Int, expected: Int) throws {
         client.service.isWitness = true
         try client.send(lines("SET a 1;GET a", times: 30))
         #expect(sent == ["write", "1 logged", "write"])

@@ -96,7 +96,7 @@ import Testing
         #expect(reads.count == 2)
     }
 
-    @Test func socketReadsBackOffAfterOnlyBusyReplies() throws {
+    @Test func socketReadingPausesIfAllRepliesAreBusyErrors() throws {
         let client = try TestClient()
         let reads = try client.countReads()
         client.service.replies = [.failed(.busy("full")), .failed(.busy("full"))]
@@ -108,7 +108,7 @@ import Testing
         #expect(reads.count == 1, "and asked for again, once")
     }
 
-    @Test func socketReadsContinueIfAnyCommandWasAccepted() throws {
+    @Test func socketReadingContinuesIfOnlySomeRepliesAreBusyErrors() throws {
         let client = try TestClient()
         let reads = try client.countReads()
         client.service.replies = [.failed(.busy("full"))]

@@ -35,7 +35,7 @@ import Testing
 
     @Test func evalshaInTransactionNeedsNoEvalPermission() throws {
         try give("on nopass ~* +@all -eval")
-        let hash = String(decoding: SHA1.hexadecimal(Array("return 7".utf8)), as: UTF8.self)
+        let hash = String(decoding: SHA1.hexDigest(Array("return 7".utf8)), as: UTF8.self)
         _ = try admin.ask("MULTI")
         _ = try admin.ask("EVAL", "return 7", "0")
         for (rules, isAllowed) in [("-eval", true), ("-evalsha", false)] {
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test(arguments: ["SUBSCRIBE pay", "MONITOR", "CLIENT TRACKING ON"])
-    func anonymousListenerIsDisconnectedWhenDefaultGetsPassword(command: String) throws {
+    func anonymousSubscriberIsDisconnectedWhenDefaultUserGetsPassword(command: String) throws {
         try give("on nopass ~* &* +@all", as: "default")
         let unnamed = try TestClient(beside: admin)
         try unnamed.send(command + "\r\n")
@@ -136,7 +136,7 @@ import Testing
     }
 
     @Test(arguments: ["CLIENT TRACKING ON BCAST", "CLIENT TRACKING ON\r\nMGET mine secret"])
-    func revocationInvalidatesAllAndThenOnlyAllowedKeys(commands: String) throws {
+    func revocationFlushesClientCacheAndLimitsTrackingToAllowedKeys(commands: String) throws {
         try client.send(commands + "\r\n")
         _ = try client.received()
         try give("on nopass ~mine +@all")

@@ -16,7 +16,7 @@ import Testing
         ("redis.call('DEL', 'a', 'text') redis.call('SET', 'b', 1) return redis.call('RANDOMKEY')", "$1\r\nb\r\n"),
         ("redis.call('DEL', 'a', 'text') return redis.call('RANDOMKEY')", "$-1\r\n"),
     ])
-    func keysScanAndRandomKeySeeScriptsOwnWrites(script: String, reply: String) throws {
+    func keyListingCommandsInScriptSeeItsOwnWrites(script: String, reply: String) throws {
         #expect(try ScriptShard().evaluate(script).reply == reply)
     }
 

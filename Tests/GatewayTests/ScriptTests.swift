@@ -103,7 +103,7 @@ struct ScriptShard {
                 Array("a".utf8): FoundRow(content: .string(Array("5".utf8)), expiresAt: nil),
                 Array("text".utf8): FoundRow(content: .string(Array("words".utf8)), expiresAt: 3_000),
             ]
-            let limit = ScriptTimeLimit(initial: timeLimit, growthMax: .milliseconds(350))
+            let limit = ScriptTimeLimit(baseLimit: timeLimit, extraTimeMax: .milliseconds(350))
             let view = ScriptTableView(RowsInMemory(table), StateMachine(), at: 1_000, level: level, timeLimit: limit)
             engine.port(for: [shard.keys], on: eventLoop).run(procedure, on: view, killCalls: 0) { promise.succeed($0) }
         }
@@ -206,7 +206,7 @@ struct ScriptShard {
     }
 
     @Test(arguments: [("", "-UNAVAILABLE"), ("redis.call('INCR', 'a')", "-ERR"), ("redis.call('PUBLISH', 'c', 'm')", "-ERR")])
-    func tooNewCommandIsRetryableOnlyIfScriptHadNoEffects(beginning: String, code: String) throws {
+    func unsupportedCommandInScriptIsRetryableOnlyBeforeSideEffects(beginning: String, code: String) throws {
         var shard = try ScriptShard()
         shard.level = FeatureLevel(rawValue: 2)
         #expect(
@@ -216,7 +216,7 @@ struct ScriptShard {
 
     @Test func anErrorNamesTheScriptAndTheLine() throws {
         let text = "return 1\n  + nothing"
-        let hash = String(decoding: SHA1.hexadecimal(Array(text.utf8)), as: UTF8.self)
+        let hash = String(decoding: SHA1.hexDigest(Array(text.utf8)), as: UTF8.self)
         let error =
             "-ERR user_script:2: Script attempted to access nonexistent global variable 'nothing' script: \(hash), on @user_script:2.\r\n"
         #expect(try ScriptShard().evaluate(text).reply == error)
@@ -331,7 +331,7 @@ struct ScriptShard {
         #expect(isDone("return 1", stepsMax: 10_000), "a read that has finished keeps its result")
     }
 
-    @Test(arguments: [(25, false), (1000, true)]) func slowClockReadsAllowMoreTimePerScriptStep(nanoseconds: Int64, isDone: Bool) throws {
+    @Test(arguments: [(25, false), (1000, true)]) func scriptGetsMoreTimeIfClockReadsAreSlow(nanoseconds: Int64, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1), clockReadTime: .nanoseconds(nanoseconds)))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).tableThreadEngine)
         let request = CopiedArguments(["EVAL", "return redis.call('PING')", "0"].map { Array($0.utf8) })
@@ -342,11 +342,11 @@ struct ScriptShard {
         #expect((result != nil) == isDone)
     }
 
-    @Test func sourceSentWithCallIsCachedButNotMarkedLoaded() throws {
+    @Test func scriptSourceSentWithRequestIsCachedButNotMarkedLoaded() throws {
         let shard = try ScriptShard()
         let port = shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop)
         let text = Array("return 1".utf8)
-        let hash = SHA1.hexadecimal(text)
+        let hash = SHA1.hexDigest(text)
         #expect(port.scriptText(of: Procedure.Source(hash: hash, text: text)) == text)
         #expect(port.scriptText(of: Procedure.Source(hash: hash, text: nil)) == text)
         #expect(shard.engine.cache.insert(text).isNew)
@@ -476,7 +476,7 @@ struct ScriptShard {
         let client = try TestClient()
         let source = "return 1 -- " + String(repeating: "x", count: 100_000)
         client.gateway.handleBroadcast(.script(Array(source.utf8)))
-        let call = request("EVALSHA", String(decoding: SHA1.hexadecimal(Array(source.utf8)), as: UTF8.self), "1", "a")
+        let call = request("EVALSHA", String(decoding: SHA1.hexDigest(Array(source.utf8)), as: UTF8.self), "1", "a")
         try client.send(request("MULTI") + (0..<500).flatMap { _ in call })
         #expect(try client.received() == "+OK\r\n" + String(repeating: "+QUEUED\r\n", count: 500))
         try client.send(request("EXEC"))

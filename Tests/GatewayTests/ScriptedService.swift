@@ -43,7 +43,7 @@ final class ScriptedService: CommandService, InlineTable {
         leaseCheckCount += 1
         checked = CachedLeaseCheck(
             routerExecutorIndex: 0, shardOrdinal: 0,
-            readableTable: hasLease ? LeasedTable(table: self, readRequirements: InlineReadRequirements(), featureLevel: .newest) : nil)
+            leasedLocalTable: hasLease ? LeasedTable(table: self, readRequirements: InlineReadRequirements(), featureLevel: .newest) : nil)
     }
 
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? { outcome(of: query) }

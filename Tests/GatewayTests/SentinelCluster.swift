@@ -103,7 +103,7 @@ final class SentinelCluster {
         gateways[number]?.sentinelEmulation.handleReachabilitySample(
             ReachabilitySample(
                 cluster: cluster, ownNode: cluster.nodes[number - 1], reachablePeers: Set(peers.map { cluster.nodes[$0 - 1].id }),
-                reachesMajority: 2 * (peers.count + 1) > numbers.count, unreachableShardCount: gaps[number] ?? 0,
+                canReachMajority: 2 * (peers.count + 1) > numbers.count, unreachableShardCount: gaps[number] ?? 0,
                 isNodeShuttingDown: stopping.contains(number)))
     }
 

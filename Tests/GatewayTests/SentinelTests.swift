@@ -6,7 +6,7 @@ import NIOEmbedded
 import Testing
 
 @Suite("A node as a Sentinel") struct SentinelTests {
-    @Test func primaryIsTheNodeThatHostAskedFirst() throws {
+    @Test func eachClientHostGetsTheFirstNodeItAskedAsPrimary() throws {
         let cluster = SentinelCluster()
         #expect(try cluster.named(by: 2, 1, 3) == [2, 2, 2])
         #expect(try cluster.named(by: 3, 2, 1, to: "192.0.2.2") == [3, 3, 3])
@@ -21,7 +21,7 @@ import Testing
         #expect(try Set(connections.map { try $0.received() }) == ["*2 h 7001"])
     }
 
-    @Test func subscribedHostsPrimaryFailsBackOnlyAfterSentinelReset() throws {
+    @Test func primaryOfSubscribedClientFailsBackOnlyAfterSentinelReset() throws {
         let cluster = SentinelCluster()
         _ = try cluster.named(by: 1) + cluster.named(by: 2, to: "192.0.2.2")
         let listeners = [try cluster.connect(to: 2), try cluster.connect(to: 2, from: "192.0.2.2")]
@@ -57,7 +57,7 @@ import Testing
         #expect(try Set(cluster.named(by: 2, 3, 1)) == [habit == "asks its home" ? 1 : 3])
     }
 
-    @Test func assignmentLostOnCutLinkIsRelayedByAnotherNode() throws {
+    @Test func primaryAssignmentIsRelayedAroundABrokenLink() throws {
         let cluster = SentinelCluster()
         cluster.cuts = [[1, 2]]
         _ = try cluster.named(by: 1)
@@ -65,7 +65,7 @@ import Testing
         #expect(try cluster.connect(to: 2, .sentinel).ask("INFO").contains("address=h:7001"))
     }
 
-    @Test func nodeThatMissedPrimaryAssignmentIsCorrected() throws {
+    @Test func nodeAdoptsPrimaryAssignmentThatItMissed() throws {
         let cluster = SentinelCluster()
         cluster.mute = [1]
         _ = try cluster.named(by: 1)
@@ -89,7 +89,7 @@ import Testing
         #expect(try listener.received() == "")
     }
 
-    @Test func stoppingNodeHandsItsHostsOverImmediately() throws {
+    @Test func stoppingPrimaryFailsOverImmediately() throws {
         let cluster = SentinelCluster()
         _ = try cluster.named(by: 2)
         let writer = try cluster.connect(to: 2)
@@ -99,7 +99,7 @@ import Testing
         #expect(writer.channel.isActive)
     }
 
-    @Test func partitionMovesPrimaryOnlyToNodeThatReachesMoreShards() throws {
+    @Test func primaryChangesInPartitionOnlyIfAnotherNodeReachesMoreShards() throws {
         let cluster = SentinelCluster()
         cluster.cuts = [[1, 2]]
         cluster.tick(10)
@@ -148,7 +148,7 @@ import Testing
         #expect(try Set(cluster.named(by: 5, 4, 3, 2, 1)) == named)
     }
 
-    @Test func nodeStaysPrimaryUntilItMissesMajorityTwice() throws {
+    @Test func isolatedNodeStopsBeingPrimaryAfterTwoTicks() throws {
         let cluster = SentinelCluster()
         cluster.isolate(1)
         cluster.tick()
@@ -163,7 +163,7 @@ import Testing
         #expect(try cluster.named(by: 1, to: "192.0.2.2") == [1])
     }
 
-    @Test func isolatedNodeNamesNeitherMinorityPeerNorDeadNode() throws {
+    @Test func isolatedNodeNeverReportsMinorityOrDeadPeerAsPrimary() throws {
         let cluster = SentinelCluster(nodeCount: 5)
         cluster.isolate(1, 5)
         cluster.tick(5)
@@ -176,7 +176,7 @@ import Testing
         #expect(try cluster.named(by: 1) == [2])
     }
 
-    @Test func isolatedNodeRotatesThroughPossiblePrimaries() throws {
+    @Test func isolatedNodeReportsDifferentPeersAsPrimaryInTurn() throws {
         let cluster = SentinelCluster(nodeCount: 5)
         cluster.isolate(1)
         cluster.tick(2)
@@ -223,7 +223,7 @@ import Testing
         #expect(try cluster.connect(to: 1, .sentinel).ask("SENTINEL MASTERS") == "")
     }
 
-    @Test func roleIsReplicaWhileHostAsksSentinelPortForReplicas() throws {
+    @Test func otherNodesReportReplicaRoleToHostThatQueriedSentinelReplicas() throws {
         let cluster = SentinelCluster()
         try cluster.connect(to: 1).ask("SENTINEL REPLICAS c")
         #expect(try cluster.connect(to: 2).ask("ROLE").contains("master"))
@@ -240,7 +240,7 @@ import Testing
         #expect(try cluster.connect(to: 2).ask("ROLE").contains("master"))
     }
 
-    @Test func stackExchangeRedisIsDisconnectedFromPromotedReplica() throws {
+    @Test func failoverDisconnectsStackExchangeClientFromPromotedReplica() throws {
         let cluster = SentinelCluster()
         try cluster.connect(to: 1, .sentinel).ask("SENTINEL MASTERS\r\nINFO replication")
         let replicas = [try cluster.connect(to: 2), try cluster.connect(to: 3)]
@@ -264,7 +264,7 @@ import Testing
         #expect(try other.ask("PUBLISH", "+15550100", "x") == ":1\r\n")
     }
 
-    @Test(arguments: [false, true]) func isolatedNodeDisconnectsOnlyWritersOfSentinelHosts(hasAsked: Bool) throws {
+    @Test(arguments: [false, true]) func isolatedNodeDisconnectsOnlyWritersThatUsedSentinel(hasAsked: Bool) throws {
         let cluster = SentinelCluster()
         let sentinel = try cluster.connect(to: 1)
         if hasAsked { try sentinel.ask("SENTINEL MASTERS") }

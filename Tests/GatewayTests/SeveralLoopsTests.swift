@@ -31,7 +31,7 @@ import Testing
 
     private func message(_ payload: String) -> String { String(decoding: request("message", "news", payload), as: UTF8.self) }
 
-    @Test func postsInOneIterationWakeOtherLoopOnce() throws {
+    @Test func tasksPostedInOneIterationWakeTargetEventLoopOnce() throws {
         let (first, second) = try clients()
         let events = Mutex<[String]>([])
         second.gateway.loop.open { events.withLock { $0.append("wake") } }
@@ -111,7 +111,7 @@ import Testing
         #expect(try first.received() == ":1\r\n")
     }
 
-    @Test func memoryIsBoundedForAllLoopsTogether() throws {
+    @Test func requestBufferLimitIsSharedByAllEventLoops() throws {
         var limits = GatewayLimits()
         limits.incompleteRequestBytesMax = 150_000
         let (first, second) = try clients(limits: limits)

@@ -102,7 +102,7 @@ import Testing
         return client.service.requests[count...].compactMap { if case .command(let command) = $0 { command } else { nil } }
     }
 
-    @Test func readsWaitForSteppedCommandsThatAffectThem() throws {
+    @Test func readWaitsOnlyForMultiStepCommandThatAffectsItsResult() throws {
         let client = try TestClient()
         var (shard, slot): (Shard, UInt64) = (Shard(workMax: 20), 1)
         try shard.apply(.openSession(timeToLive: .max), slot: slot)
@@ -121,7 +121,7 @@ import Testing
         try send("SUNIONSTORE target source")
         let (deferred, row) = (shard.machine.deferred, Query.rows(keys: [Array("source".utf8)]))
         #expect(deferred.lock(.count), "a later command of its pipeline may have been seen")
-        #expect(!deferred.lock(row) && deferred.use(Array("source".utf8)))
+        #expect(!deferred.lock(row) && deferred.isUsing(Array("source".utf8)))
     }
 
     private static let fieldList = "FIELDS 60 " + (20..<80).map { "f\($0)" }.joined(separator: " ")
@@ -132,7 +132,7 @@ import Testing
         "XREADGROUP GROUP g c COUNT 40 STREAMS x >", "XREADGROUP GROUP g c STREAMS x >",
         "XCLAIM x g c 0 " + (1...40).map { "\($0)-1" }.joined(separator: " ") + " FORCE",
     ])
-    func scriptsLongPopRunsInStepsWithSameResult(pop: String) throws {
+    func longPopInScriptRunsInStepsWithSameResult(pop: String) throws {
         let client = try TestClient()
         func mutation(_ line: String) throws -> Mutation { .write(try #require(try commands(line, client).first?.write)) }
         func words(_ count: Int, _ word: (Int) -> String = String.init) -> String { (0..<count).map(word).joined(separator: " ") }
@@ -143,7 +143,7 @@ import Testing
             ["RPUSH l " + words(100), "SADD s " + words(1100), "HSET h " + words(100) { "f\($0) v" }] + entries + ["XGROUP CREATE x g 0"]
         var shards = [Shard(workMax: 20), Shard(workMax: nil)]
         for index in shards.indices {
-            shards[index].rules = .seventh
+            shards[index].rules = .level7
             let workMax = shards[index].workMax.take()
             try shards[index].apply(.openSession(timeToLive: 1000), slot: 1)
             try shards[index].apply(mutation("ZADD z " + (0..<100).map { "\($0 % 7) m\($0)" }.joined(separator: " ")), slot: 2)
@@ -249,7 +249,7 @@ import Testing
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
         var (whole, stepped) = (Shard(workMax: nil), Shard(workMax: workMax))
-        whole.rules = seed <= 12 ? .unmarked : seed.isMultiple(of: 2) ? .fourth : seed % 4 == 1 ? .fifth : .seventh
+        whole.rules = seed <= 12 ? .unmarked : seed.isMultiple(of: 2) ? .level4 : seed % 4 == 1 ? .level5 : .level7
         stepped.rules = whole.rules
         var (slot, stepCount, lines): (UInt64, Int, [UInt64: String]) = (1, 0, [:])
         try whole.apply(.openSession(timeToLive: .max), slot: slot)

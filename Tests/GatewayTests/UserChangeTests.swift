@@ -60,7 +60,7 @@ import Testing
     @Test func aclChangesOverrideFilesUntilReload() throws {
         let (client, files) = (try TestClient(), try Users(text: "user default on nopass ~* &* +@all\nuser old on >p ~a* +get"))
         var changes = ACLUserChanges()
-        func listed(after request: UsersRequest) throws -> String {
+        func listed(after request: ACLUserChangeRequest) throws -> String {
             _ = try changes.apply(request, usersFromFiles: files)
             client.gateway.setUsers(changes.applied(to: files))
             return try client.ask("ACL", "LIST")
@@ -68,7 +68,7 @@ import Testing
         #expect(try listed(after: .set(name: "old", rules: ["+set", "(~b*", "+get)"])).contains("~a* resetchannels -@all +get +set (~b* "))
         #expect(try !listed(after: .delete(names: ["old"])).contains("user old"))
         #expect(try listed(after: .reloadFromFiles).contains("-@all +get\r\n"))
-        let refused: [UsersRequest] = [
+        let refused: [ACLUserChangeRequest] = [
             .delete(names: ["default"]), .set(name: "a on", rules: []), .set(name: "a", rules: ["~x ~*"]),
             .set(name: "a", rules: ["~x\nuser"]),
             .set(name: "a", rules: ["on", "+nothing"]),
@@ -99,7 +99,7 @@ import Testing
         #expect(try passwords(changes(rules, files: "user app on >old +get"), files: edited) == accepted)
     }
 
-    @Test func userWithChangedPasswordLosesPermissionsRemovedFromFiles() throws {
+    @Test func aclPasswordChangeDoesNotPreservePermissionsRemovedFromFile() throws {
         let client = try TestClient()
         let changes = try changes(">own", files: "user app on >old ~* +@all")
         client.gateway.setUsers(changes.applied(to: try Users(text: "user app on >old ~* +@read")))
@@ -107,21 +107,21 @@ import Testing
         #expect(try client.ask("SET", "a", "1").hasPrefix("-NOPERM"))
     }
 
-    @Test func aclCreatedUserIsDeletedWhenAddedToAndDroppedFromFiles() throws {
+    @Test func userCreatedByACLCommandIsDeletedOnceFileAddsThenDropsIt() throws {
         let (created, files) = (try changes("on >own", files: ""), try Users(text: "user app on >old"))
         #expect(try passwords(created, files: "") == "own")
-        let half = try #require(created.updatingBases(from: files, at: "a", of: ["a", "b"]))
-        #expect(half.updatingBases(from: files, at: "a", of: ["a", "b"]) == nil)
+        let half = try #require(created.recordingFileDefinitions(from: files, at: "a", of: ["a", "b"]))
+        #expect(half.recordingFileDefinitions(from: files, at: "a", of: ["a", "b"]) == nil)
         #expect(try passwords(half, files: "") == "own", "the other node has yet to get the line")
-        let based = try #require(half.updatingBases(from: files, at: "b", of: ["a", "b"]))
-        #expect(based.updatingBases(from: files, at: "a", of: ["a", "b"]) == nil)
+        let based = try #require(half.recordingFileDefinitions(from: files, at: "b", of: ["a", "b"]))
+        #expect(based.recordingFileDefinitions(from: files, at: "a", of: ["a", "b"]) == nil)
         #expect(try passwords(based, files: "user app on >old") == "own")
         #expect(try passwords(based, files: "") == "")
     }
 
-    @Test func aclAddedPasswordIsDeletedWhenAddedToAndDroppedFromFiles() throws {
+    @Test func passwordSetByACLCommandIsDeletedOnceFileAddsThenDropsIt() throws {
         let added = try changes(">own", files: "user app on >old")
-        let based = try #require(added.updatingBases(from: Users(text: "user app on >own"), at: "a", of: ["a"]))
+        let based = try #require(added.recordingFileDefinitions(from: Users(text: "user app on >own"), at: "a", of: ["a"]))
         #expect(try passwords(based, files: "user app on >own") == "own")
         #expect(try passwords(based, files: "user app on >old") == "old")
     }
@@ -132,7 +132,7 @@ import Testing
         #expect(try passwords(changes, files: "user app on >old") == "")
     }
 
-    @Test func changedDefaultUserStillNeedsLoginWhenFilesLoseUsers() throws {
+    @Test func defaultUserEditedByACLStillNeedsLoginIfFileLosesItsUsers() throws {
         var changes = ACLUserChanges()
         _ = try changes.apply(.set(name: "default", rules: ["-keys"]), usersFromFiles: Users(text: "user default on >old ~* +@all"))
         #expect(changes.applied(to: .unrestricted).needsLogin)
@@ -142,7 +142,7 @@ import Testing
         let client = try TestClient()
         client.gateway.holdCommandsUntilUsersLoad()
         #expect(try client.ask("SUBSCRIBE", "news") == "")
-        client.gateway.setUsers(.lockedOut(because: "its files lack the users"))
+        client.gateway.setUsers(.rejectingAllLogins(because: "its files lack the users"))
         #expect(try client.received() == "-NOAUTH its files lack the users\r\n")
     }
 

@@ -83,7 +83,7 @@ import Testing
     @Test(.timeLimit(.minutes(1))) func listenErrorNamesPortInUse() async throws {
         try await Self.withServer { address in
             let other = HTTPServer()
-            let respond: HTTPServer.Respond = { [eventLoop = other.eventLoop] _ in eventLoop.makeSucceededFuture(.line("")) }
+            let respond: HTTPServer.RequestHandler = { [eventLoop = other.eventLoop] _ in eventLoop.makeSucceededFuture(.line("")) }
             let error = await #expect(throws: HTTPPortError.self) { _ = try await other.listen(at: address, respond: respond).get() }
             #expect(error?.description == "http port \(address) is in use by another process")
             await other.stop()

@@ -71,7 +71,7 @@ import Testing
 
     /// The source's leader reports the move. Here one shard plays both the source and the receiver.
     @Test(arguments: [("handingOver", "the move is stuck"), ("finished", "replicas were lost"), ("copying", "neither serves nor sends")])
-    func leaderAwaitingKeysIsReportedAsFailure(stage: String, cause: String) throws {
+    func shardStuckWaitingForMovedKeysIsReportedWithCause(stage: String, cause: String) throws {
         let more = #""awaitsKeysFrom": "shard1", "keyMoves": [{ "shard": "shard1", "stage": "\#(stage)", "copiedCount": 1 }],"#
         let found = try findings([
             status("dc1", role: "leader", more: more), status("dc2", role: "follower"), status("dc3", role: "follower"),
@@ -155,7 +155,7 @@ import Testing
             ])
     }
 
-    @Test func manyShardsWithOneCauseHaveOneFinding() throws {
+    @Test func shardFailuresWithOneCauseAreReportedOnce() throws {
         let one = status("dc3", role: "follower", leader: nil)
         let shard = try #require(one.firstMatch(of: /(?s)\{\s*"name": "shard1".*?"followers": \[\]\s*\}/)).output
         let many = one.replacing(shard, with: (1...200).map { shard.replacing("shard1", with: "shard\($0)") }.joined(separator: ","))
@@ -175,7 +175,7 @@ import Testing
         #expect(without[0].contains("decree recover --endpoint h:1") && !without[0].contains("decree replace"))
     }
 
-    @Test func silentLeaderIsFailureOnlyIfFollowersCannotReachIt() throws {
+    @Test func unresponsiveLeaderIsAFailureOnlyIfFollowersCannotReachIt() throws {
         #expect(try !findings([nil, nil, status("dc3", role: "follower")])[0].hasPrefix("failure"))
         #expect(try findings([nil, nil, status("dc3", role: "follower", paths: ["dc1": "down"])])[0].hasPrefix("failure"))
     }
@@ -242,7 +242,7 @@ import Testing
             ])
     }
 
-    @Test func aBootstrapThatHasLostItsMajorityHasOneFinding() throws {
+    @Test func bootstrapThatLostItsMajorityIsReportedOnce() throws {
         let reports = zip(["dc1", "dc2", "dc3"], ["unborn", "stranger", "stranger"]).map { status($0, role: $1, leader: nil) }
         #expect(
             try findings(reports) == [
@@ -251,7 +251,7 @@ import Testing
     }
 
     /// Moving all directories away would lose the keys of the other shard.
-    @Test(arguments: [false, true]) func failedBootstrapAdvisesCancellingSplitIfOtherShardsExist(hasOtherShard: Bool) throws {
+    @Test(arguments: [false, true]) func adviceForFailedBootstrapIsToCancelSplitIfOtherShardsExist(hasOtherShard: Bool) throws {
         let reports = try zip(["dc1", "dc2", "dc3"], ["unborn", "stranger", "stranger"]).map { node, role in
             let report = status(node, role: role, leader: nil)
             let serving = status(node, role: node == "dc1" ? "leader" : "follower").replacing("shard1", with: "shard2")

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct LoopPlacementTests {
     @Test(arguments: [(1, 1), (2, 1), (3, 1), (4, 2), (16, 8), (128, 16)])
-    func halfOfTheCoresAreLeftToStorage(cores: Int, loops: Int) {
+    func defaultEventLoopCountIsHalfTheCores(cores: Int, loops: Int) {
         #expect(LoopPlacement.defaultCount(cores: cores) == loops)
     }
 

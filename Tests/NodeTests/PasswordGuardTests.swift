@@ -24,14 +24,14 @@ import Testing
         return PasswordGuard(cluster, login: login).refusal(ofLoading: files, over: current ?? closed) != nil
     }
 
-    @Test func aclLoadDropsPasswordOnlyIfLoginRuleAllows() throws {
+    @Test func aclLoadMayRemovePasswordOnlyIfLoginPolicyAllows() throws {
         let open = try Users(text: "user default on nopass +@all")
         #expect(try [refuses(.unrestricted), refuses(open)] == [true, true])
         #expect(try [refuses(.unrestricted, login: .decidedByClusterFile), refuses(open, login: .decidedByClusterFile)] == [true, false])
         #expect(try [refuses(.unrestricted, login: .allowsNoPassword), refuses(open, login: .allowsNoPassword)] == [false, false])
     }
 
-    @Test func aclLoadThatExposesNothingIsAllowed() throws {
+    @Test func aclLoadIsAllowedIfItOpensNoNewRemoteAccess() throws {
         #expect(try !refuses(closed))
         #expect(try !refuses(.unrestricted, over: .unrestricted))
         #expect(try !refuses(.unrestricted, host: "127.0.0.1"))

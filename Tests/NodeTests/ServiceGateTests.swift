@@ -66,7 +66,7 @@ import Testing
         expect(inService: false)
     }
 
-    @Test(arguments: [false, true]) mutating func unresponsiveShardBlocksServiceOnlyBrieflyAndOnlyAtNonVoter(votes: Bool) {
+    @Test(arguments: [false, true]) mutating func unresponsiveShardKeepsOnlyNonVoterOutOfServiceAndOnlyBriefly(votes: Bool) {
         status.shards[0].members?[0].isVoter = votes
         status.shards[0].stalenessMilliseconds = nil
         expect(inService: false)
@@ -76,7 +76,7 @@ import Testing
         expect(inService: true, silent: ["a"])
     }
 
-    @Test mutating func lagBlocksServiceAgainAfterNodeWasCutOff() {
+    @Test mutating func laggingNodeStaysOutOfServiceAfterAPartition() {
         expect(inService: true)
         status.shards[0].stalenessMilliseconds = 6000
         expect(inService: true)
@@ -84,7 +84,7 @@ import Testing
         expect(inService: false)
     }
 
-    @Test mutating func rolledBackReplicaBlocksServiceAtAnyTime() {
+    @Test mutating func rolledBackReplicaTakesRunningNodeOutOfService() {
         expect(inService: true)
         status.shards[0].olderCopy = "dc1 remembers more"
         expect(inService: false)
@@ -125,7 +125,7 @@ import Testing
         expect(inService: true)
     }
 
-    @Test mutating func witnessAndLeftoverReplicaDoNotBlockService() {
+    @Test mutating func witnessOrLeftoverReplicaDoesNotMakeNodeOutOfService() {
         status.shards[0].isWitness = true
         status.shards[0].stalenessMilliseconds = nil
         status.shards[1].role = "stranger"

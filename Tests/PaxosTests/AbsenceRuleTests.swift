@@ -80,7 +80,7 @@ private let n5 = NodeID(rawValue: 5)
 
     /// n5 votes according to the configurations that it knows to be chosen. Until it has the missing slots, it only fetches them from the
     /// unknown leader.
-    @Test func memberFetchesFromUnknownLeaderBeforeFollowingIt() throws {
+    @Test func memberFetchesLogFromUnknownLeaderBeforeFollowingIt() throws {
         var fixture = try makeBench()
         try replace(n3, underLeader: n1, &fixture)
         try fixture.elect(n3, losing: isAway)

@@ -48,7 +48,7 @@ import Testing
         #expect(fixture[n1].leads != nil)
     }
 
-    @Test func restartOfPreferredLeaderClearsItsHandoverDelay() throws {
+    @Test func restartedPreferredLeaderRegainsLeadershipWithoutBackoff() throws {
         var fixture = try preferringFirst()
         _ = try flap(&fixture, seconds: 90)
         try #require(fixture.groups.contains { $0.handoverDelay(at: fixture.now) ?? .zero > .milliseconds(5000) })
@@ -57,7 +57,7 @@ import Testing
         #expect(fixture[n1].leads != nil)
     }
 
-    @Test func leaderWithSlowDiskHandsOverDespiteHandoverDelay() throws {
+    @Test func slowDiskTriggersHandoverDespiteHandoverBackoff() throws {
         var fixture = try preferringFirst()
         _ = try flap(&fixture, seconds: 150)
         let waiting = fixture.members.first { fixture[$0].handoverDelay(at: fixture.now) ?? .zero > .milliseconds(10_000) }

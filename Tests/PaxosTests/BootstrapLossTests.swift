@@ -30,7 +30,7 @@ import Testing
         #expect(Set(first.filter { $0 != lost }.map { fixture[$0].genesisChecksum }).count == 1)
     }
 
-    @Test func bootstrapWithoutWipedMemberWaitsForEveryNodesAnswer() throws {
+    @Test func bootstrapAfterAWipeWaitsUntilEveryNodeAnswers() throws {
         let fixture = try waiting(thenLosing: n1)
         #expect(!first.contains { fixture[$0].isBootstrapped })
     }

@@ -37,7 +37,7 @@ struct CatchUpPaceTests {
             return fixture[n1].proposalCapacity
         }
         #expect(rooms.contains(0) && rooms.contains { $0 > fixture.settings.alpha / 2 })
-        #expect(fixture.notices.contains(.slowsWrites(for: n3)))
+        #expect(fixture.notices.contains(.throttlingWrites(for: n3)))
     }
 
     @Test func throttlingEndsIfItDoesNotReduceTheLag() throws {
@@ -52,11 +52,11 @@ struct CatchUpPaceTests {
         #expect(Set(try run(&fixture, speed: speed, beats: 200)) == [10])
     }
 
-    @Test func writesAreThrottledTemporarilyAfterOutrunningASnapshot() throws {
+    @Test func writesAreThrottledTemporarilyIfFollowerFallsBehindCompactionTwice() throws {
         var fixture = try Fixture(leader: n1)
         func refuseFetch(from slot: Slot) {
-            let request = LogRequest(peer: n3, from: slot, through: slot)
-            fixture.step(n1, .ledgerRead(request, LogRows(entries: [], compactedUpTo: slot)))
+            let request = PeerLogRequest(peer: n3, from: slot, through: slot)
+            fixture.step(n1, .ledgerRead(request, LedgerReadResult(entries: [], compactedUpTo: slot)))
         }
         _ = try run(&fixture, speed: 0, beats: 100)
         refuseFetch(from: Slot(10))

@@ -120,7 +120,7 @@ import Testing
     }
 
     /// As long as other acknowledgements are missing, nothing waits for the leader's own write.
-    @Test func leaderAwaitsOwnWriteOnlyWhenItWouldCompleteAQuorum() throws {
+    @Test func leaderWaitsForItsOwnSyncOnlyIfThatCompletesAQuorum() throws {
         var fixture = try Fixture(leader: n1)
         #expect(!fixture[n1].status.awaitsOwnWrite)
         fixture.stalled = [n1]

@@ -21,7 +21,7 @@ extension Cluster {
         try makeDurable(write, index)
         nodes[index].writing = nil
         writeNext(index)
-        try feed(.persisted(SyncReceipt(committed: write)), to: node)
+        try feed(.ledgerSynced(SyncReceipt(committed: write)), to: node)
     }
 
     private func makeDurable(_ write: LedgerWrite, _ index: Int) throws {

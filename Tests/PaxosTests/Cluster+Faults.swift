@@ -73,7 +73,7 @@ extension Cluster: FaultSource {
                 PendingRead(
                     node: node, life: nodes[index].lifeCount, ballot: group.promised, startedLocally: nodes[index].local(time),
                     needs: checks.acknowledgedUpTo, startedAt: time))
-            try feed(.confirmationWanted, to: node)
+            try feed(.leadershipCheckWanted, to: node)
         }
         reads.removeAll { $0.startedAt + 2000 * Faults.millisecond < time }
         if random.isTrue(perMille: hasFaults ? 2 : 0) { try feed(.handoverWanted, to: random.pick(members)) }
@@ -83,7 +83,9 @@ extension Cluster: FaultSource {
     /// Nodes disagree on the setting, and leadership moves while read leases are in force.
     private func disturbHolders() throws {
         guard hasFaults, settings.reads == .everywhere, distance?.isTrue(perMille: 50) == true, let node = distance?.pick(members),
-            let input = distance?.pick([Input.readsChanged(.lease), .readsChanged(.everywhere), .handoverWanted, .machinePauseDetected])
+            let input = distance?.pick([
+                Input.readModeChanged(.lease), .readModeChanged(.everywhere), .handoverWanted, .machinePauseDetected,
+            ])
         else { return }
         try feed(input, to: node)
     }

@@ -7,7 +7,7 @@ extension Cluster {
         case .received(let envelope): "hears \(envelope.from.node) \(describe(envelope.message))"
         case .proposed(let commands, _, _): "is given \(commands.count) commands"
         case .ticked: "ticks"
-        case .persisted(let receipt): "has synced \(receipt.upTo)"
+        case .ledgerSynced(let receipt): "has synced \(receipt.upTo)"
         case .applied(let slot): "has applied \(slot)"
         case .ledgerRead(let request, let rows): "has read \(request.from) to \(request.through): \(rows.entries.count) rows"
         case .snapshotInstalled(let snapshot): "has installed the snapshot at \(snapshot.slot)"
@@ -18,11 +18,11 @@ extension Cluster {
         case .freeSpaceChanged(let hasFreeSpace): hasFreeSpace ? "has room again" : "has no room"
         case .streamClosed(let node): "loses its stream to \(node)"
         case .streamsChanged(let nodes): "has streams with \(nodes)"
-        case .readsChanged(let reads): "is told to read by \(reads)"
+        case .readModeChanged(let reads): "is told to read by \(reads)"
         case .machinePauseDetected: "notices a pause"
-        case .confirmationWanted: "is asked to confirm"
+        case .leadershipCheckWanted: "is asked to confirm"
         case .longCommandAnnounced: "expects a long command"
-        case .wakeWanted: "is woken"
+        case .quiescenceEndWanted: "is woken"
         case .handoverWanted: "is asked to hand over"
         }
     }

@@ -184,7 +184,8 @@ final class Cluster {
         for request in output.reads {
             schedule(after: faults.applyDelay, of: index) { cluster in
                 let ledger = cluster.nodes[index].ledger
-                let rows = LogRows(entries: ledger.rows(from: request.from, through: request.through), compactedUpTo: ledger.compactedUpTo)
+                let rows = LedgerReadResult(
+                    entries: ledger.rows(from: request.from, through: request.through), compactedUpTo: ledger.compactedUpTo)
                 try cluster.feed(.ledgerRead(request, rows), to: node)
             }
         }

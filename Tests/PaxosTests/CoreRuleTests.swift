@@ -76,7 +76,7 @@ extension Message {
 
     /// Otherwise the follower would wait for the leader to resend the entry. The leader's retry timeouts grow, and it can't know that the
     /// follower had to drop the entry.
-    @Test func followerReportsGapOnceItCanAcceptADroppedEntry() throws {
+    @Test func followerReportsGapAfterCatchingUpToAnEntryItDropped() throws {
         var settings = Settings()
         settings.alpha = 2
         var fixture = try Fixture(settings: settings)
@@ -121,7 +121,7 @@ extension Message {
     }
 
     @Test(arguments: [(1, 1), (8, 7), (1000, 20)] as [(Int, Int64)])
-    func chosenIndexPersistDelayGrowsWithLedgerCount(count: Int, factor: Int64) throws {
+    func chosenIndexIsPersistedLessOftenWithMoreLedgers(count: Int, factor: Int64) throws {
         var fixture = try Fixture(leader: n1)
         fixture.propose(["a"], at: n1)
         try fixture.settle()
@@ -156,7 +156,7 @@ extension Message {
         #expect(fixture.applied[0].map(\.entry.content) == [.command(Array("a".utf8)), .command(Array("b".utf8))])
     }
 
-    @Test func nothingIsAcceptedBelowThePromiseWhenAFetchClosesTheGap() throws {
+    @Test func bufferedAcceptIsDroppedIfAHigherBallotWasPromisedMeanwhile() throws {
         var fixture = try Fixture()
         fixture.handle(
             .accept(Accept(ballot: old, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(2), entries: [entry(old, "early")])),
@@ -196,7 +196,7 @@ extension Message {
         #expect(fixture.applied[0].map(\.entry.content).prefix(3) == ["a", "b", "c"].map { .command(Array($0.utf8)) }[...])
     }
 
-    @Test func repeatedPromiseIsSplitIntoTheSameParts() throws {
+    @Test func resentPromiseIsSplitIntoIdenticalChunks() throws {
         var settings = Settings()
         settings.messageBytesMax = 70
         var fixture = try Fixture(settings: settings)

@@ -40,7 +40,7 @@ struct FailoverRuleTests {
         fixture.tick(n1)
         let (late, sentAt) = (fixture.mail, fixture.now)
         fixture.pass(.milliseconds(40))
-        fixture.step(n1, .confirmationWanted)
+        fixture.step(n1, .leadershipCheckWanted)
         #expect(askedLease(fixture) == Self.short * 2)
         fixture.mail = late
         try fixture.settle()
@@ -51,7 +51,7 @@ struct FailoverRuleTests {
         var fixture = try busyGroup()
         fixture.pass(.milliseconds(100))
         fixture.tick(n1)
-        fixture.step(n1, .confirmationWanted)
+        fixture.step(n1, .leadershipCheckWanted)
         fixture.step(n1, .longCommandAnnounced(byteCount: 1))
         #expect(askedLease(fixture) == Self.short)
     }
@@ -69,7 +69,7 @@ struct FailoverRuleTests {
     @Test func doubledLeaseDurationShrinksAfterAStablePeriod() throws {
         var fixture = try busyGroup()
         fixture.pass(.milliseconds(100))
-        fixture.step(n1, .confirmationWanted)
+        fixture.step(n1, .leadershipCheckWanted)
         for _ in 0..<11 {
             fixture.propose(["a"], at: n1)
             try fixture.beat(n1, times: 20)
@@ -113,7 +113,7 @@ struct FailoverRuleTests {
         #expect(fixture.notices.count { if case .isCandidate = $0 { true } else { false } } == 1)
     }
 
-    @Test func slowPreVoteDoesNotYieldToACompetingOne() throws {
+    @Test func slowCompetingPreVotesBothProduceCandidates() throws {
         var fixture = try busyGroup()
         fixture.pass(.milliseconds(1000))
         for node in [n2, n3] { fixture.tick(node) }

@@ -73,7 +73,7 @@ extension Fixture {
 }
 
 extension Group {
-    func answersReads(at now: Instant) -> Bool { readStatus.leaseHolds(at: now) && status.readBallot != nil }
+    func answersReads(at now: Instant) -> Bool { readStatus.leaseHolds(at: now) && status.ballotForReads != nil }
 }
 
 extension Envelope {

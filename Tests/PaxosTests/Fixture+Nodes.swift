@@ -27,7 +27,7 @@ extension Fixture {
         for (message, receiver) in output?.messages ?? [] where cutOff.isDisjoint(with: [node, receiver]) {
             carryOut(deliver(message, from: node, to: receiver), at: receiver, cutOff)
         }
-        if output?.wake.isEmpty == false { step(node, .wakeWanted) }
+        if output?.wake.isEmpty == false { step(node, .quiescenceEndWanted) }
     }
 
     mutating func deliver(_ message: NodeMessage, from sender: NodeID, to receiver: NodeID) -> NodeLeases.Output? {

@@ -15,7 +15,7 @@ struct Fixture {
     var mail: [Envelope] = []
     var notices: [Notice] = []
     var applied: [[SlottedEntry]] = []
-    var needs: [(node: NodeID, need: SnapshotNeed)] = []
+    var needs: [(node: NodeID, need: RequiredSnapshot)] = []
     var now = Instant.zero
     let settings: Settings
     /// The feature level that each node's program supports, from the node's next start on.
@@ -34,7 +34,8 @@ struct Fixture {
     init(
         _ count: UInt16 = 3, settings: Settings = Settings(), supporting level: FeatureLevel = .floor, isBootstrapped: Bool = true,
         beginsAtFloor: Bool = true,
-        origins: [Origin] = [], drawing: Set<NodeID> = [], placed: [NodeID]? = nil, firstMembers: [NodeID]? = nil, quiesces: Bool = false
+        origins: [BootstrapOrigin] = [], drawing: Set<NodeID> = [], placed: [NodeID]? = nil, firstMembers: [NodeID]? = nil,
+        quiesces: Bool = false
     ) throws {
         self.quiesces = quiesces
         self.placed = placed
@@ -127,7 +128,7 @@ struct Fixture {
                 defer { bytes += row.entry.byteCount }
                 return bytes == 0 || bytes + row.entry.byteCount <= settings.messageBytesMax
             }
-            step(node, .ledgerRead(request, LogRows(entries: Array(rows), compactedUpTo: ledgers[index].compactedUpTo)))
+            step(node, .ledgerRead(request, LedgerReadResult(entries: Array(rows), compactedUpTo: ledgers[index].compactedUpTo)))
         }
         if !stuck.contains(node), let last = output.apply.last {
             applied[index].append(contentsOf: output.apply)
@@ -145,7 +146,7 @@ struct Fixture {
         guard let write = unsynced[index(node)] else { return }
         unsynced[index(node)] = nil
         try ledgers[index(node)].commit(write)
-        step(node, .persisted(SyncReceipt(committed: write, within: time)))
+        step(node, .ledgerSynced(SyncReceipt(committed: write, within: time)))
     }
 
     mutating func pass(_ span: TimeSpan) { now = now + span }

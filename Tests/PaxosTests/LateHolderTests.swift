@@ -51,7 +51,7 @@ import Testing
         #expect(fixture.answersReads(n3))
     }
 
-    @Test func formerHolderMustAcknowledgeANewEntryToRegainItsLease() throws {
+    @Test func followerRegainsReadLeaseOnlyAfterAcknowledgingANewEntry() throws {
         var fixture = try Fixture.steady()
         try fixture.write(at: n1) { $0.involves(n3) }
         let last = fixture[n1].lastSlot
@@ -71,7 +71,7 @@ import Testing
         #expect(fixture.readers == [n1, n2])
     }
 
-    @Test func followerWithoutStreamToLeaderLosesItsReadLease() throws {
+    @Test func followerLosesReadLeaseWithoutTCPConnectionToLeader() throws {
         var fixture = try Fixture.steady()
         fixture.step(n1, .streamsChanged(with: [n2]))
         try fixture.live(7)

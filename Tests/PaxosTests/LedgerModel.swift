@@ -13,7 +13,7 @@ struct LedgerModel {
     var incarnation: Incarnation
     private(set) var boot = Boot(rawValue: 0)
     private var starts: [Boot] = []
-    private(set) var peers: [PeerMemory] = []
+    private(set) var peers: [StoredPeerRecord] = []
     private(set) var promise = Ballot.zero
     private(set) var chosenUpTo = Slot.none
     private(set) var membership = Membership(stage: .bootstrapping, genesis: [])
@@ -24,10 +24,10 @@ struct LedgerModel {
     /// Indexed by slot − 1.
     private var rows: [Entry?] = []
 
-    let origin: Origin
+    let origin: BootstrapOrigin
 
     /// - Parameter origin: The backup that the replica was restored from, if any. The log begins after its slot.
-    init(incarnation: Incarnation, origin: Origin = .empty) {
+    init(incarnation: Incarnation, origin: BootstrapOrigin = .empty) {
         self.incarnation = incarnation
         self.origin = origin
         chosenUpTo = origin.slot

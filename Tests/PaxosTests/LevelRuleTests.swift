@@ -11,7 +11,7 @@ import Testing
         #expect(levels(fixture) == [.floor, .floor, .floor])
         try fixture.beat(n1, times: 4)
         #expect(levels(fixture) == [.newest, .newest, .newest])
-        #expect(fixture.notices.count { $0 == .raisesLevel(.newest) } == 1)
+        #expect(fixture.notices.count { $0 == .raisingFeatureLevel(.newest) } == 1)
         let last = fixture[n1].lastSlot
         try fixture.beat(n1, times: 20)
         #expect(fixture[n1].lastSlot == last, "once")
@@ -29,18 +29,18 @@ import Testing
         #expect(fixture[n1].isReadable && fixture[n1].level == oldest)
     }
 
-    @Test func initialMembersLearnTheLevelWithoutDirectLinks() throws {
+    @Test func initialMembersAgreeOnFeatureLevelWithoutFullConnectivity() throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         try fixture.live(5) { $0.from.node != n1 && $0.to.node != n1 }
-        #expect(fixture.groups.allSatisfy { $0.isBootstrapped && $0.status.firstLevel == .newest })
+        #expect(fixture.groups.allSatisfy { $0.isBootstrapped && $0.status.initialFeatureLevel == .newest })
     }
 
-    @Test func anIntroductionInTheFirstWireVersionDoesNotLowerTheLevel() throws {
+    @Test func oldFormatIntroductionDoesNotLowerInitialFeatureLevel() throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false, drawing: [n1, n2, n3])
         let early = Message.introduction(Introduction(stage: .bootstrapping, members: [], wantsAnswer: false))
         for node in [n2, n3] { fixture.handle(early, from: node, at: n1) }
         try fixture.live(5)
-        #expect(fixture.groups.allSatisfy { $0.isBootstrapped && $0.status.firstLevel == .newest })
+        #expect(fixture.groups.allSatisfy { $0.isBootstrapped && $0.status.initialFeatureLevel == .newest })
     }
 
     @Test func levelDoesNotRiseWhileOneMemberIsOld() throws {
@@ -69,7 +69,7 @@ import Testing
     }
 
     /// No older program can return: nodes refuse it.
-    @Test func levelRisesToOldestSupportedWhileOneMemberIsUnreachable() throws {
+    @Test func levelRisesToMinimumSupportedDespiteUnreachableMember() throws {
         var fixture = try Fixture(supporting: .newest, beginsAtFloor: false)
         try fixture.live(60) { $0.to.node == n3 || $0.from.node == n3 }
         #expect(levels(fixture) == [.floor, .floor, .v1])
@@ -127,7 +127,7 @@ import Testing
 
     /// The table may have applied more than the ledger's chosen index says. The next process then records the settings that were chosen in
     /// between.
-    @Test func restartPersistsSettingsThatOnlyTheTableHad() throws {
+    @Test func restartCopiesNewerSettingsFromTableToLedger() throws {
         var fixture = try Fixture(supporting: .newest)
         try fixture.elect(n1)
         try fixture.beat(n1, times: 2)

@@ -16,7 +16,7 @@ import Testing
         return fixture.mail.filter(\.isMark).map(\.to.node)
     }
 
-    @Test(arguments: [ReadMode.lease, .quorum]) func onlyOriginatingFollowerLearnsSlotBeforeLeader(reads: ReadMode) throws {
+    @Test(arguments: [ReadMode.lease, .quorum]) func onlyTheForwardingFollowerLearnsChosenSlotBeforeLeader(reads: ReadMode) throws {
         var fixture = try Fixture.steady(reads: reads)
         let slot = try proposeUnheard(&fixture)
         #expect(fixture.groups.map(\.appliedUpTo) == [slot.previous, slot, slot.previous])
@@ -58,7 +58,7 @@ import Testing
         #expect(fixture[n2].chosenUpTo < slot)
     }
 
-    @Test func earlyLearningWithFiveVotersNeedsThirdVoteOfSameBallot() throws {
+    @Test func followerLearnsEarlyOnlyWithThreeOfFiveVotesAtSameBallot() throws {
         var fixture = try Fixture.steady(5, reads: .lease)
         #expect(try markedNodes(origins: [n2], &fixture).isEmpty)
         try fixture.settle { $0.to.node == n1 }
@@ -87,7 +87,7 @@ import Testing
         #expect(try markedNodes(origins: [n2, n3], &fixture) == [n2])
     }
 
-    @Test func nothingIsMarkedWhileMembersChange() throws {
+    @Test func earlyLearningIsDisabledDuringMembershipChange() throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.step(n1, .membersWanted([n1, n2]))
         try #require(fixture[n1].hasUnchosenProposals)
@@ -107,7 +107,7 @@ import Testing
         #expect(fixture.applied[2].first { $0.slot == shown.slot }?.entry.content == .command(Array("a".utf8)))
     }
 
-    @Test func stalenessCountsFromMarkOfUnappliedSlot() throws {
+    @Test func stalenessIncludesSlotThatAnotherReplicaLearnedEarly() throws {
         var fixture = try Fixture.steady(reads: .lease)
         let shownAt = fixture.now
         fixture.propose(["a"], at: n1, origins: [n2])
@@ -119,7 +119,7 @@ import Testing
     }
 
     /// The next leader's log ends below the old horizon.
-    @Test func stalenessRecoversIfMarkedSlotIsNeverChosen() throws {
+    @Test func stalenessRecoversIfSlotMarkedForEarlyLearningIsNeverChosen() throws {
         var fixture = try Fixture.steady(reads: .lease)
         fixture.propose(["a", "b", "c", "d"], at: n1, origins: [n2])
         try fixture.live(3) { $0.bringsEntries(to: n2) || $0.bringsEntries(to: n3) }

@@ -108,7 +108,7 @@ import Testing
         #expect(Set(members.filter(\.isVoter).map(\.node)).isSuperset(of: nodes(1, 2, 3)))
     }
 
-    @Test func aGroupDoesNotShrinkToMembersThatAreDown() throws {
+    @Test func membershipChangeThatWouldLoseQuorumIsNotApplied() throws {
         var fixture = try makeFixture()
         let leader = try #require(fixture.leaderOfAll())
         let down = try #require(nodes(1, 2, 3).first { $0 != leader })

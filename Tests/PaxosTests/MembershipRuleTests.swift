@@ -63,7 +63,7 @@ import Testing
         #expect(fixture[n3].promised == Ballot(round: 7, node: n2))
     }
 
-    @Test func grantWaitAfterRestartStartsWhenTheOldProcessEnded() throws {
+    @Test func postRestartPromiseDelayCountsFromOldProcessExit() throws {
         var fixture = try Fixture(leader: n1)
         fixture.restart(n3, aloneFor: fixture.settings.lease)
         let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), releasedBallot: nil))
@@ -74,7 +74,7 @@ import Testing
         #expect(fixture[n3].promised == Ballot(round: 7, node: n2))
     }
 
-    @Test func slowStarterCampaignsSoonAndGrantsPreVotesAfterTwoHeartbeats() throws {
+    @Test func slowlyRestartedReplicaCampaignsSoonButDelaysPreVoteGrants() throws {
         var fixture = try Fixture()
         fixture.restart(n3, aloneFor: .milliseconds(60_000))
         #expect(fixture[n3].deadline <= fixture.now + fixture.settings.electionJitter)
@@ -125,7 +125,7 @@ import Testing
         #expect(fixture[n1].leads != nil && fixture[n1].appliedUpTo < fixture[n1].lastSlot)
     }
 
-    @Test func leaderOnNodeWithManyGroupsHeartbeatsLessAndStepsDownLater() throws {
+    @Test func leaderOfManyGroupsSendsFewerHeartbeatsAndStepsDownLater() throws {
         var fixture = try Fixture(leader: n1)
         var messageCount = 0
         for beat in 1...70 {

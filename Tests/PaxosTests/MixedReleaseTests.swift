@@ -30,7 +30,7 @@ import Testing
             fixture.supportedLevels[fixture.index(node)] = .v8
             fixture.restart(node)
         }
-        for _ in 0..<200 where !fixture.notices.contains(.raisesLevel(.v8)) {
+        for _ in 0..<200 where !fixture.notices.contains(.raisingFeatureLevel(.v8)) {
             try fixture.live(1) { envelope in
                 guard case .accept(let accept) = envelope.message else { return false }
                 return accept.entries.contains { $0.content == .settings(ReplicatedSettings(level: .v8, alpha: 16)) }

@@ -31,7 +31,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         fixture.notices.compactMap { if case .isNotMember(.olderCopy(let evidence, _)) = $0 { evidence } else { nil } }
     }
 
-    @Test func ledgerRolledBackPastARestartStopsVoting() throws {
+    @Test func replicaStopsVotingIfLedgerRollbackLostARestart() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.restart(n1)
@@ -61,7 +61,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// Otherwise its node would refuse all newer commands until the replica is replaced.
-    @Test func copyFromBeforeAnUpgradeLearnsTheMembersLevel() throws {
+    @Test func replicaRolledBackToBeforeUpgradeLearnsCurrentFeatureLevel() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.supportedLevels = [.newest, .newest, .newest]
@@ -73,7 +73,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n1].status.level == .newest)
     }
 
-    @Test func formerMembersSupportedLevelIsForgotten() throws {
+    @Test func featureLevelIgnoresMembersThatWereRemoved() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.supportedLevels = [.newest, .newest, .floor]
@@ -103,7 +103,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// A peer remembers a boot until it has reported that boot to a later one.
-    @Test func copyWithAHigherBootCountIsDetected() throws {
+    @Test func rolledBackLedgerIsDetectedDespiteHigherBootCount() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         fixture.restart(n1)
@@ -117,7 +117,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n1].stage == .notMember)
     }
 
-    @Test func copyThatLacksItsOwnBallotIsDetected() throws {
+    @Test func rolledBackLedgerIsDetectedByItsMissingBallot() throws {
         var fixture = try makeBench()
         let copy = fixture.ledgers[0]
         try fixture.elect(n1)
@@ -140,7 +140,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// Until the peer has stored the boot, it could still forget it.
-    @Test func peerSendsNothingToANewBootBeforePersistingIt() throws {
+    @Test func peerPersistsNewBootIDBeforeReplyingToRestartedReplica() throws {
         var fixture = try makeBench()
         fixture.restart(n1)
         let start = fixture.identity(n1).boot
@@ -161,7 +161,7 @@ private let all: Set<NodeID> = [n1, n2, n3]
     }
 
     /// While n2 stores n1's later boot, a delayed message from the earlier boot makes it promise a ballot.
-    @Test func promiseToAnEarlierBootDoesNotOverwriteTheLaterBoot() throws {
+    @Test func delayedPrepareDoesNotOverwriteRecordOfPeersLatestBoot() throws {
         var fixture = try makeBench()
         fixture.pass(fixture.settings.electionTimeout * 2)
         let earlier = fixture.identity(n1)
@@ -177,7 +177,8 @@ private let all: Set<NodeID> = [n1, n2, n3]
                     message: .prepare(Prepare(ballot: ballot, from: Slot(1), releasedBallot: nil)))))
         #expect(fixture[n2].promised == ballot)
         try fixture.sync(n2)
-        #expect(fixture.ledgers[1].peers.first { $0.replica.node == n1 } == PeerMemory(replica: fixture.identity(n1), promised: ballot))
+        #expect(
+            fixture.ledgers[1].peers.first { $0.replica.node == n1 } == StoredPeerRecord(replica: fixture.identity(n1), promised: ballot))
     }
 
     /// The process may be killed at any point of startup: while its boot is stored, sent, received or answered.

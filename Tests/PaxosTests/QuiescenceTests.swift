@@ -35,7 +35,7 @@ struct QuiescenceTests {
     }
 
     /// The chosen index of a slow write gets a sync of its own, which may begin when the group is quiescent already.
-    @Test(arguments: 4...9) func aLeaderWhoseLastWriteHangsHandsOver(slowBeats: Int) throws {
+    @Test(arguments: 4...9) func leaderHandsOverIfItsLastDiskWriteHangs(slowBeats: Int) throws {
         var fixture = try Fixture.quiescent()
         fixture.stalled = [n1]
         fixture.propose(["a"], at: n1)
@@ -45,7 +45,7 @@ struct QuiescenceTests {
         #expect(fixture[n1].leads == nil && (fixture[n2].leads != nil || fixture[n3].leads != nil))
     }
 
-    @Test func nodeLevelGrantStopsItsReplicaFromPromising() throws {
+    @Test func nodeLevelLeaseGrantBlocksPromisesUntilItExpires() throws {
         var fixture = try Fixture.quiescent()
         let promised = fixture[n2].promised
         let prepare = Message.prepare(Prepare(ballot: Ballot(round: 9, node: n3), from: Slot(1), releasedBallot: nil))
@@ -57,10 +57,10 @@ struct QuiescenceTests {
         #expect(fixture[n2].promised > promised)
     }
 
-    @Test func nodeHeartbeatRenewsNoLeaseAtNonQuiescentFollowers() throws {
+    @Test func nodeHeartbeatDoesNotRenewLeaseOnceFollowersWakeUp() throws {
         var fixture = try Fixture.quiescent()
         let end = fixture.now + fixture.settings.lease
-        for node in [n2, n3] { fixture.step(node, .wakeWanted) }
+        for node in [n2, n3] { fixture.step(node, .quiescenceEndWanted) }
         fixture.pass(.milliseconds(50))
         fixture.carryOut(fixture.leases[n1]?.tick(at: fixture.now), at: n1)
         #expect(!fixture.updated(n1).leaseHolds(at: end))
@@ -86,14 +86,14 @@ struct QuiescenceTests {
         #expect(try #require(fixture.updated(n2).staleness(at: fixture.now)) >= fixture.now - writtenAt)
     }
 
-    @Test func nodeWakesAGroupWithExpiredLeaseInsteadOfRenewingIt() throws {
+    @Test func expiredLeaseWakesQuiescentGroupInsteadOfBeingRenewed() throws {
         let fixture = try Fixture.quiescent()
         var leases = try #require(fixture.leases[n1])
         let output = leases.tick(at: fixture.now + fixture.settings.lease)
         #expect(output.messages.isEmpty && output.wake == [9])
     }
 
-    @Test func backedOffNodeKeepsGroupsQuiescentAcrossLeaseExpiry() throws {
+    @Test func groupsStayQuiescentAcrossLeaseExpiryDuringBackoff() throws {
         var fixture = try Fixture.quiescent()
         fixture.pass(.milliseconds(50))
         fixture.carryOut(fixture.leases[n1]?.tick(at: fixture.now, backoff: 4), at: n1)
@@ -106,7 +106,7 @@ struct QuiescenceTests {
     }
 
     /// Each reply takes longer than a lease.
-    @Test func probeAfterLeaseExpiryIsAnsweredOnlyUnderALaterLease() throws {
+    @Test func probeReceivedAfterLeaseExpiryIsEchoedOnlyAfterRenewal() throws {
         var fixture = try Fixture.quiescent()
         var answered: [ProcessTime?] = []
         var probes: [ProcessTime] = []

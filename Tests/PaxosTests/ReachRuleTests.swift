@@ -22,7 +22,7 @@ import Testing
 
     private func leaderships(_ fixture: Fixture) -> Int { fixture.notices.count { if case .leads = $0 { true } else { false } } }
 
-    @Test func leaderWithoutStreamsHandsOverUntilTheyAreRestored() throws {
+    @Test func leaderWithoutTCPConnectionsYieldsUntilTheyReturn() throws {
         var fixture = try makeBench()
         setStreams([(n1, n2), (n1, n3)], &fixture)
         try fixture.live(60)
@@ -46,7 +46,7 @@ import Testing
     }
 
     /// A handover that waited for entries without a stream to a quorum would wait forever.
-    @Test func handoverWithoutStreamsDoesNotWaitForOpenEntries() throws {
+    @Test func handoverWithoutTCPConnectionsDoesNotWaitForUnchosenEntries() throws {
         var fixture = try makeBench()
         setStreams([(n1, n2), (n1, n3)], &fixture)
         fixture.propose(["large"], at: n1)
@@ -56,7 +56,7 @@ import Testing
         #expect(fixture.leaderOfAll().map { $0 != n1 } ?? false)
     }
 
-    @Test func leaderStaysIfNoPeerHasMoreStreams() throws {
+    @Test func leaderStaysIfNoPeerHasMoreTCPConnections() throws {
         var fixture = try makeBench()
         setStreams([(n1, n2), (n1, n3), (n2, n3)], &fixture)
         try fixture.live(100)

@@ -41,7 +41,7 @@ import Testing
         #expect(try fixture.write(at: n1) { $0.involves(n3) } >= fixture.settings.grantDuration(for: fixture.settings.lease))
     }
 
-    @Test func newHolderServesNoReadsUntilItHasEarlierChosenSlots() throws {
+    @Test func newLeaseholderServesNoReadsUntilItCatchesUp() throws {
         var fixture = try Fixture.steady()
         try fixture.write(at: n1) { $0.involves(n3) }
         let trial = fixture[n1].lastSlot.next
@@ -55,7 +55,7 @@ import Testing
 
     // MARK: When a slot becomes visible
 
-    @Test(arguments: [3, 5] as [UInt16]) func noReplicaLearnsASlotThatAHolderLacks(count: UInt16) throws {
+    @Test(arguments: [3, 5] as [UInt16]) func slotIsNotChosenUntilEveryReadLeaseholderHasIt(count: UInt16) throws {
         var fixture = try Fixture.steady(count)
         fixture.propose(["a"], at: n1)
         let held = try fixture.hold { $0.to.node == n3 }
@@ -67,7 +67,7 @@ import Testing
         #expect(fixture.groups.allSatisfy { $0.chosenUpTo == slot })
     }
 
-    @Test func followerNeverTimesOutAnotherReplicasReadLease() throws {
+    @Test func followerDoesNotAssumeAnotherReplicasReadLeaseExpired() throws {
         var fixture = try Fixture.steady()
         fixture.propose(["a"], at: n1)
         let held = try fixture.hold { $0.isMark || $0.involves(n3) }
@@ -102,7 +102,7 @@ import Testing
         #expect(fixture.answersReads(n2) && !fixture.updated(n2).answersReads(at: end))
     }
 
-    @Test func promiseDropsTheReadLeaseAndVoidsOldGrants() throws {
+    @Test func promisingANewBallotEndsReadLeaseAndVoidsDelayedGrants() throws {
         var fixture = try Fixture.steady()
         let grants = try fixture.beat(n1, holding: \.isReadGrant)
         fixture.step(n1, .handoverWanted)
@@ -111,7 +111,7 @@ import Testing
         #expect(fixture.leaderOfAll() == n2 && !fixture.answersReads(n3))
     }
 
-    @Test(arguments: [3, 5] as [UInt16]) func newLeaderWaitsOutTheGrantOfAPartitionedHolder(count: UInt16) throws {
+    @Test(arguments: [3, 5] as [UInt16]) func newLeaderWaitsForPartitionedFollowersReadLeaseToExpire(count: UInt16) throws {
         var fixture = try Fixture.steady(count)
         fixture.step(n1, .handoverWanted)
         let pause = try fixture.wait(losing: { $0.involves(n3) }, until: { $0.leaderOfAll() == n2 })
@@ -172,16 +172,16 @@ import Testing
 
     @Test(arguments: [ReadMode.lease, .quorum]) func leaderWaitsOutReadLeasesAfterTheyAreDisabled(reads: ReadMode) throws {
         var fixture = try Fixture.steady()
-        fixture.step(n1, .readsChanged(reads))
+        fixture.step(n1, .readModeChanged(reads))
         #expect(try fixture.write(at: n1) { $0.involves(n3) } >= fixture.settings.lease)
         #expect(fixture[n1].leaseHolders.isEmpty && !fixture.answersReads(n2))
-        fixture.step(n1, .readsChanged(.everywhere))
+        fixture.step(n1, .readModeChanged(.everywhere))
         try fixture.wait(until: { $0.readers == $0.members })
     }
 
     @Test func heartbeatsSentInQuorumModeGiveNoLease() throws {
         var fixture = try Fixture.steady(reads: .quorum)
-        fixture.step(n1, .readsChanged(.everywhere))
+        fixture.step(n1, .readModeChanged(.everywhere))
         #expect(fixture.readers.isEmpty)
         try fixture.beat(n1, times: 1)
         #expect(fixture.readers == [n1])
@@ -189,14 +189,14 @@ import Testing
 
     @Test func followerInQuorumModeDropsItsReadLease() throws {
         var fixture = try Fixture.steady()
-        fixture.step(n2, .readsChanged(.quorum))
+        fixture.step(n2, .readModeChanged(.quorum))
         try fixture.beat(n1, times: 1)
         #expect(fixture.readers == [n1, n3])
     }
 
     // MARK: Quiescence
 
-    @Test(arguments: [3, 5] as [UInt16]) func nodesRenewReadLeasesAndTheLeaderWaitsForThem(count: UInt16) throws {
+    @Test(arguments: [3, 5] as [UInt16]) func quiescentGroupKeepsReadLeasesAndWritesWaitForThem(count: UInt16) throws {
         var fixture = try Fixture.steady(count, quiesces: true)
         #expect(try fixture.run(for: 5_000) == 0)
         #expect(fixture.readers == fixture.members)
@@ -207,7 +207,7 @@ import Testing
     @Test func quiescentGroupAppliesReadModeChanges() throws {
         var fixture = try Fixture.steady(reads: .lease, quiesces: true)
         for (reads, readers) in [(ReadMode.everywhere, fixture.members), (.lease, [n1])] {
-            fixture.step(n1, .readsChanged(reads))
+            fixture.step(n1, .readModeChanged(reads))
             try fixture.run(for: 2_000)
             #expect(fixture.readers == readers && fixture[n1].status.isQuiescent)
         }
@@ -227,7 +227,7 @@ import Testing
         guard case .heartbeat(let real)? = sent?.message, let probe = real.echoedProbe else { throw Violation(description: "no probe") }
         let long = TimeSpan.milliseconds(60_000)
         let early = ProcessTime(process: probe.process, instant: .zero)
-        for (probe, groups, counts) in [(early, real.groups, false), (probe, GroupSet(), false), (probe, real.groups, true)] {
+        for (probe, groups, counts) in [(early, real.groups, false), (probe, GroupBitSet(), false), (probe, real.groups, true)] {
             let grants = NodeReadGrants(lease: long, groups: groups)
             let heartbeat = NodeHeartbeat(
                 sentAt: real.sentAt, lease: real.lease, groups: real.groups, echoedProbe: probe, readGrants: grants)

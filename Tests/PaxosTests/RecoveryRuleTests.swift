@@ -33,7 +33,7 @@ import Testing
     }
 
     /// The acceptor has learned of more chosen slots before it sends its promise again. Parts of the two versions do not form one promise.
-    @Test func partsOfTwoPromiseVersionsAreNotCombined() throws {
+    @Test func chunksOfDifferentPromiseMessagesAreNotCombined() throws {
         var fixture = try makeCandidate()
         let first = SlottedEntry(slot: Slot(1), entry: entry("a"))
         let second = SlottedEntry(slot: Slot(2), entry: entry("b"))
@@ -48,7 +48,7 @@ import Testing
     }
 
     /// While a node has the maximum number of candidates, its other replicas wait and try again.
-    @Test func replicaThatMayNotCampaignRetriesLater() throws {
+    @Test func postponedCampaignIsRetriedAtNextDeadline() throws {
         var fixture = try Fixture(leader: n1)
         try fixture.settle()
         var group = fixture[n2]
@@ -124,7 +124,7 @@ import Testing
     }
 
     /// No replica is bootstrapped until all have reported that they stored the initial members. So this one must have lost them.
-    @Test func replicaThatLostTheInitialMembersBecomesANonMember() throws {
+    @Test func replicaThatLostItsBootstrapRecordBecomesANonMember() throws {
         var fixture = try Fixture(isBootstrapped: false)
         fixture.handle(.introduction(Introduction(stage: .bootstrapped, members: fixture.genesis, wantsAnswer: false)), from: n2, at: n1)
         try fixture.sync(n1)

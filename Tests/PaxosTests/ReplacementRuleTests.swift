@@ -48,7 +48,7 @@ import Testing
         #expect(fixture[leader].appliedUpTo == fixture[leader].lastSlot)
     }
 
-    @Test func newcomerImmediatelyAsksAFollowerForASnapshot() throws {
+    @Test func replacementReplicaImmediatelyRequestsSnapshotFromFollower() throws {
         var fixture = try makeBench()
         fixture.step(n1, .replacementWanted(n3))
         let admission = fixture[n1].lastSlot
@@ -119,7 +119,7 @@ import Testing
         #expect(fixture[leader].leads == nil && fixture[n3].leads == nil)
     }
 
-    @Test func aReplacementIsRefusedWithAReason() throws {
+    @Test func invalidReplacementRequestsAreRefusedWithTheirReasons() throws {
         var fixture = try makeBench()
         fixture.step(n2, .replacementWanted(n3))
         fixture.step(n1, .replacementWanted(NodeID(rawValue: 9)))

@@ -13,7 +13,7 @@ import Testing
     /// The followers report their disks before the leader reacts to its own.
     private func setRoom(_ hasFreeSpace: Bool, at nodes: [NodeID], _ fixture: inout Fixture) throws {
         for node in nodes { fixture.step(node, .freeSpaceChanged(hasFreeSpace: hasFreeSpace)) }
-        fixture.step(n1, .confirmationWanted)
+        fixture.step(n1, .leadershipCheckWanted)
         try fixture.settle()
     }
 

@@ -62,7 +62,7 @@ import Testing
         #expect(run.leaders == [1])
     }
 
-    @Test func repeatedlySlowDiskStopsRegainingLeadership() throws {
+    @Test func leaderWithRepeatedlySlowDiskStopsRegainingLeadership() throws {
         var run = try Run()
         for _ in 0..<5 {
             try run.go(seconds: 4, syncs: [100, 2, 2])

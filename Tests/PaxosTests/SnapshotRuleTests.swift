@@ -46,7 +46,7 @@ import Testing
         #expect(fixture.applied[2].map(\.slot) == [Slot(1)] + (6...fixture[n1].appliedUpTo.rawValue).map { Slot($0) })
     }
 
-    @Test(arguments: [true, false]) func replicaGivesUpOnSnapshotOnlyIfItHasATableAndNoLeader(hasTable: Bool) throws {
+    @Test(arguments: [true, false]) func replicaCampaignsWithoutSnapshotOnlyIfItHasATableAndNoLeader(hasTable: Bool) throws {
         var fixture = try hasTable ? makeBench() : makeBenchWithoutTable()
         try fixture.live(10)
         var group = fixture[n3]
@@ -89,7 +89,7 @@ import Testing
         try fixture.live(10)
         let need = try #require(fixture.needs.first)
         #expect(fixture.needs.count == 1 && need.node == n3)
-        #expect(need.need == SnapshotNeed(peer: n2, atLeast: Slot(5), replayThrough: chosen))
+        #expect(need.need == RequiredSnapshot(peer: n2, atLeast: Slot(5), replayThrough: chosen))
         // n3 is the only follower that n1 can reach, so its acceptances have to count.
         fixture.propose(["more"], at: n1)
         try fixture.settle { $0.to.node == n2 || $0.from.node == n2 }
@@ -158,8 +158,8 @@ import Testing
     }
 
     @Test func membersWithDifferentOriginsDoNotBootstrapTogether() throws {
-        let backup = Origin(slot: Slot(40), hash: 7)
-        for other in [Origin.empty, Origin(slot: Slot(40), hash: 8), Origin(slot: Slot(41), hash: 7)] {
+        let backup = BootstrapOrigin(slot: Slot(40), hash: 7)
+        for other in [BootstrapOrigin.empty, BootstrapOrigin(slot: Slot(40), hash: 8), BootstrapOrigin(slot: Slot(41), hash: 7)] {
             var fixture = try Fixture(isBootstrapped: false, origins: [backup, other, backup])
             try fixture.live(20)
             #expect(fixture.members.allSatisfy { !fixture[$0].isBootstrapped })

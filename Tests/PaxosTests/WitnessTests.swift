@@ -54,7 +54,7 @@ import Testing
         #expect(fixture[n3].storedByAllUpTo == before.next)
     }
 
-    @Test func compactedWitnessMakesNoReplicaWaitForASnapshot() throws {
+    @Test func laggingReplicaNeverWaitsForASnapshotFromAWitness() throws {
         var (fixture, leader, other) = try makeGroup()
         fixture.propose(["a", "b"], at: leader)
         try fixture.live(20, losing: without(other))
@@ -81,14 +81,14 @@ import Testing
         fixture.propose(["a", "b", "c"], at: leader)
         try fixture.live(10, losing: without(other))
         let (group, stored) = (fixture[leader], fixture[other].chosenUpTo)
-        let start = try #require(group.logStart(for: n3, atLeast: Slot(1), isLogFull: false))
+        let start = try #require(group.witnessLogStart(for: n3, atLeast: Slot(1), isLogFull: false))
         #expect(start.slot == stored && start.configurations.last?.configuration == group.configuration && start.settings.count == 1)
-        #expect(group.logStart(for: n3, atLeast: stored.next, isLogFull: false)?.slot == stored.next)
-        #expect(group.logStart(for: n3, atLeast: stored.next, isLogFull: true)?.slot == group.chosenUpTo)
-        #expect(group.logStart(for: n3, atLeast: group.chosenUpTo.next, isLogFull: false) == nil)
-        #expect(group.logStart(for: other, atLeast: Slot(1), isLogFull: false) == nil)
-        #expect(LogStart(bytes: start.bytes) == start)
-        for count in start.bytes.indices { #expect(LogStart(bytes: Array(start.bytes.prefix(count))) != start) }
+        #expect(group.witnessLogStart(for: n3, atLeast: stored.next, isLogFull: false)?.slot == stored.next)
+        #expect(group.witnessLogStart(for: n3, atLeast: stored.next, isLogFull: true)?.slot == group.chosenUpTo)
+        #expect(group.witnessLogStart(for: n3, atLeast: group.chosenUpTo.next, isLogFull: false) == nil)
+        #expect(group.witnessLogStart(for: other, atLeast: Slot(1), isLogFull: false) == nil)
+        #expect(WitnessLogStart(bytes: start.bytes) == start)
+        for count in start.bytes.indices { #expect(WitnessLogStart(bytes: Array(start.bytes.prefix(count))) != start) }
     }
 
     @Test func learnerFindsOutAboutItsPromotionFromTheWitness() throws {
@@ -98,7 +98,7 @@ import Testing
         fixture.step(leader, .replacementWanted(other))
         try fixture.live(30)
         fixture.install(from: leader, at: other)
-        for _ in 0..<100 where !fixture.notices.contains(.promotes(other)) {
+        for _ in 0..<100 where !fixture.notices.contains(.promotingLearner(other)) {
             try fixture.settle()
             fixture.pass(fixture.settings.heartbeatInterval)
             for node in fixture.members { fixture.tick(node) }
@@ -120,7 +120,7 @@ import Testing
     }
 
     /// Releases before 0.4.0 store no initial level.
-    @Test func groupThatBeganAtLevelOneCanReplaceItsWitness() throws {
+    @Test func groupCreatedAtFeatureLevelOneCanReplaceItsWitness() throws {
         var fixture = try Fixture(supporting: .newest, isBootstrapped: false)
         let genesis = fixture.genesis.dropLast() + [Configuration.Member(node: n3, incarnation: Incarnation(random: 1, isWitness: true))]
         let first = ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: Array(genesis)))

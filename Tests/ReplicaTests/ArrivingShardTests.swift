@@ -162,7 +162,7 @@ import Testing
         #expect(world.replies.count == 2, "once the keys have arrived, all shards are asked at once")
     }
 
-    @Test func keyCountRestartsIfKeysMoveAfterTheirSourceAnswered() throws {
+    @Test func keyCountRestartsIfKeysMoveAfterSourceShardWasCounted() throws {
         append("1", to: "n")
         try run()
         try takeUpMap()
@@ -295,7 +295,7 @@ import Testing
     }
 
     /// The new shard has recorded nothing, so it would take the commands.
-    @Test func refusalForOtherKeysDoesNotRerouteToAnEmptyShard() throws {
+    @Test func moveOfOtherKeysDoesNotRerouteCommandsToEmptyShard() throws {
         try low.table.run(.write(Append(key: bytes("x"), value: bytes("old"))))
         try takeUpMap(highFrom: "low")
         try handOver(from: "m", to: "t", low, middle)()
@@ -329,7 +329,7 @@ import Testing
         #expect(try get("x") == found("kept"))
     }
 
-    @Test func clientGetsTheFailureOfTheShardThatOwnsTheKey() throws {
+    @Test func clientGetsErrorOfSourceShardWhileKeyHasNotMovedYet() throws {
         try takeUpMap()
         low.isDown = true
         #expect(try get("x") == nil)
@@ -406,7 +406,7 @@ import Testing
         #expect(try reply(to: .command(.mutation(load))) == .outcome(.failed(.libraryExists)))
     }
 
-    @Test func staleMapFailsWholeKeyspaceCommandsAfterKeysMoved() throws {
+    @Test func wholeKeyspaceCommandsFailWhileShardMapIsStale() throws {
         for key in ["a", "m"] { try low.table.run(.write(Append(key: bytes(key), value: [1]))) }
         #expect(try reply(to: .totalKeyCount(isLocal: false)) == .outcome(.integer(2)))
         try handOver(from: "m", low, middle)()

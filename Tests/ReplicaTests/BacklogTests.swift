@@ -8,7 +8,7 @@ import Testing
 
 /// Tests a node's writes to a leader that the test simulates.
 @Suite struct BacklogTests {
-    @Test(arguments: [false, true]) func writeTimeoutRestartsWithEachAnswerToAnEarlierWrite(areDeferred: Bool) throws {
+    @Test(arguments: [false, true]) func queuedWriteTimeoutResetsWhenAnEarlierWriteIsAnswered(areDeferred: Bool) throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var session = SessionID.none
         var replies: [ServiceReply] = []
@@ -39,7 +39,7 @@ import Testing
         #expect(replies.count == 10, "a leader that falls silent still fails the rest")
     }
 
-    @Test func writesDoNotTimeOutWhileTheShardRefusesLongTransactionsOneByOne() throws {
+    @Test func eachLongTransactionRefusalResetsTimeoutOfQueuedWrites() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var session = SessionID.none
         var replies: [ServiceReply] = []
@@ -141,7 +141,7 @@ import Testing
         #expect(failedCount == 5000 && Set(sessions).count == 2)
     }
 
-    @Test func writeNamesItsConnectionsDeferredWriteAsPredecessor() throws {
+    @Test func writeIsOrderedAfterDeferredWriteOfSameConnection() throws {
         let (clock, leader, connection) = (try LoneShard(), NodeID(rawValue: 2), ConnectionID(rawValue: 5))
         var sent: [SessionCommand] = []
         let clients = ShardClients(clock.server.settings, clock) { message, _ in
@@ -196,7 +196,7 @@ import Testing
         #expect(replies.count == 3 && sent.last?.session != waiting?.session)
     }
 
-    @Test func writeWaitingAtLeaderDoesNotFillItsSession() throws {
+    @Test func oneStalledWriteDoesNotExhaustSessionOutcomeLimit() throws {
         let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
         var sent: [SessionCommand] = []
         var sessions = Sessions()
@@ -224,11 +224,11 @@ import Testing
         clients.updateLeader(leader, isNotMember: false)
         var replies: [ServiceReply] = []
         write("slow", on: 5) { replies.append($0) }
-        for _ in 0..<3 * Sessions.outcomesMax { write("k", on: 6) { replies.append($0) } }
+        for _ in 0..<3 * Sessions.sequenceDistanceMax { write("k", on: 6) { replies.append($0) } }
         let slow = try #require(waiting)
         #expect(try Sessions(records: sessions.records) == sessions)
         apply(slow)
-        #expect(replies == Array(repeating: .outcome(.done), count: 3 * Sessions.outcomesMax + 1))
+        #expect(replies == Array(repeating: .outcome(.done), count: 3 * Sessions.sequenceDistanceMax + 1))
         #expect(try Sessions(records: sessions.records) == sessions)
         #expect(sessions.admit(slow, stamp: 0) == .knownOutcome(.done), "a second copy is not applied")
         write("k", on: 6) { _ in }

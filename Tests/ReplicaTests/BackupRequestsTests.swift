@@ -22,14 +22,14 @@ import Testing
         return shard.server.report.logCompactedUpTo
     }
 
-    @Test func logAfterASnapshotIsKeptUntilTheBackupGoesIdle() throws {
+    @Test func compactionKeepsLogForBackupUntilBackupGoesIdle() throws {
         let shard = try shardWithShortLog()
         _ = writeAndCompact(shard)
         let slot = shard.server.report.chosenUpTo
         #expect(shard.administer(.makeSnapshot) == nil)
         shard.run(for: .milliseconds(60_000))
         #expect(writeAndCompact(shard) == slot, "the snapshot is still being made")
-        shard.tell(.snapshotReadyToSend(SnapshotOffer(slot: slot, byteCount: 1, fileHash: 1)))
+        shard.tell(.snapshotReadyToSend(SnapshotDescriptor(slot: slot, byteCount: 1, fileHash: 1)))
         #expect(writeAndCompact(shard) == slot)
         shard.run(for: .milliseconds(20_000))
         _ = shard.administer(.readLog(from: slot.advanced(by: 2)))
@@ -39,7 +39,7 @@ import Testing
         #expect(writeAndCompact(shard) == shard.server.report.chosenUpTo.previous)
     }
 
-    @Test func findLogEndNeedsALeaderAndACompletedRead() throws {
+    @Test func logEndRequestIsAnsweredOnlyByLeaderAfterARead() throws {
         let shard = try shardWithShortLog()
         let end = shard.server.report.chosenUpTo
         #expect(shard.administer(.findLogEnd) == .integerResult(Int(end.rawValue)))

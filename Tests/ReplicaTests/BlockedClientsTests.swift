@@ -75,7 +75,7 @@ import Testing
         #expect(clients.told == [100, 200, 300, 400])
     }
 
-    @Test func checkStartedWhileReplicaClosesLeavesNoOpenQuery() throws {
+    @Test func blockingWaitStartedDuringReplicaCloseLeaksNoQuery() throws {
         let shard = try LoneShard()
         shard.run()
         shard.holdsReads = true
@@ -88,7 +88,7 @@ import Testing
         #expect(shard.clients.unansweredQueryCount == 0)
     }
 
-    @Test func clientThatLeavesBeforeItsFirstCheckIsReportedAsNew() throws {
+    @Test func waitCancelledBeforeFirstKeyCheckIsReportedAsUnchecked() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.run("SADD q 1")
@@ -99,7 +99,7 @@ import Testing
     }
 
     /// The coordinator answers before the shard has the decision.
-    @Test(arguments: [1, 600] as [Int64]) func newClientsSeeTheTypeThatAPreparedTransactionWrites(count: Int64) throws {
+    @Test(arguments: [1, 600] as [Int64]) func blockingPopSeesKeyTypeWrittenByPreparedTransaction(count: Int64) throws {
         let clients = try Clients()
         let id = clients.prepare("SET q text")
         for arrival in 1...count { clients.arrive(arrival, for: ["q"]) }
@@ -111,7 +111,7 @@ import Testing
         #expect(clients.told == [1_000] + Array(1...count))
     }
 
-    @Test(arguments: [false, true]) func wrongTypeIsReportedWhileTheKeyStaysLocked(isStalled: Bool) throws {
+    @Test(arguments: [false, true]) func blockingPopReportsWrongTypeEvenWhileKeyIsLocked(isStalled: Bool) throws {
         let clients = try Clients()
         clients.run("SET text a")
         let id = clients.prepare("DEL text q")
@@ -142,7 +142,7 @@ import Testing
         #expect(clients.told == [1, 2])
     }
 
-    @Test func reservationExpiresIfTheWokenClientDoesNotPop() throws {
+    @Test func nextWaiterIsWokenIfWokenClientDoesNotPop() throws {
         let clients = try Clients()
         clients.wait(1, for: "z", kind: .sortedSet)
         clients.wait(2, for: "z", kind: .sortedSet)
@@ -153,7 +153,7 @@ import Testing
     }
 
     /// A client that arrives at a key of the wrong type is told immediately. Clients that are already waiting are not affected.
-    @Test func wrongTypeWakesNewClientsButNotExistingWaiters() throws {
+    @Test func wrongTypeErrorGoesToNewWaitersOnly() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")
         clients.run("HSET q field value")

@@ -24,7 +24,7 @@ private final class ResetCounter: StandInShard, NodeStatusProvider {
 
 @Suite struct ClockResetRoutingTests {
     @Test(arguments: [false, true])
-    func mergeTargetsClockIsResetOnlyBeforeTheMergeBegins(hasBegun: Bool) throws {
+    func clockResetSkipsMergeTargetOnceMergeHasBegun(hasBegun: Bool) throws {
         let (source, receiver, target) = (ResetCounter(), ResetCounter(), ShardID(name: "high"))
         let shards = [
             ShardDescription(id: ShardID(name: "low"), name: "low", keys: try KeyRange(text: "..m"), preferredLeader: nil, target: target),

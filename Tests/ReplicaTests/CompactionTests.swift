@@ -22,7 +22,7 @@ struct CompactionTests {
         #expect(policy.lastDeletableSlot(durable: Slot(5_000), chosen: Slot(5_000), needed: [Slot(5_001)]) == Slot(4_900))
     }
 
-    @Test func fullDiskKeepsTheTailOnlyForKnownPeers() {
+    @Test func fullDiskKeepsLogTailOnlyIfAPeerNeedsIt() {
         #expect(policy.lastDeletableSlot(durable: Slot(4_990), chosen: Slot(5_000), needed: [], hasFreeSpace: false) == Slot(4_990))
         #expect(
             policy.lastDeletableSlot(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_950)], hasFreeSpace: false) == Slot(4_949))
@@ -44,7 +44,7 @@ struct CompactionTests {
         cost.recordEntrySizes([row(bytes: 1_000), row(bytes: 1_000)])
         #expect(choice(1_000) == .sendLog, "little is always sent as it is")
         #expect(choice(1_000_000) == .sendLogUntilSnapshotSizeIsKnown)
-        cost.recordSnapshot(SnapshotOffer(slot: Slot(9), byteCount: 100 << 20, fileHash: 1))
+        cost.recordSnapshot(SnapshotDescriptor(slot: Slot(9), byteCount: 100 << 20, fileHash: 1))
         #expect(choice(1_000_000) == .sendSnapshot)
         #expect(choice(150_000) == .sendLog, "twice as much as a snapshot is still worth the log")
         #expect(choice(1 << 60) == .sendSnapshot)

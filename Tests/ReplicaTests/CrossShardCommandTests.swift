@@ -12,7 +12,7 @@ import Testing
         var now = Instant.zero
         var refusesUntil = Instant.zero
         var heldReads: [(ServiceReply) -> Void]?
-        var scriptRows: [any ProcedureRows] = []
+        var scriptRows: [any CrossShardRowSource] = []
         var pending: [(delay: TimeSpan, body: () -> Void)] = []
 
         func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
@@ -33,14 +33,14 @@ import Testing
 
         func setKeyChangeReporting(_ isWanted: Bool) {}
         func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void) {}
-        func run(_ command: Command, rows: any ProcedureRows, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {
+        func run(_ command: Command, rows: any CrossShardRowSource, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {
             scriptRows.append(rows)
         }
         func statusJSON(completion: @escaping (String) -> Void) {}
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
     }
 
-    @Test(arguments: [1_000, 4_000] as [Int64]) func timeInQueueDoesNotShortenTheWaitForAHandover(milliseconds: Int64) throws {
+    @Test(arguments: [1_000, 4_000] as [Int64]) func handoverTimeoutExcludesTimeSpentInQueue(milliseconds: Int64) throws {
         let shards = Shards()
         shards.refusesUntil = .zero + .milliseconds(20_000 + milliseconds)
         let reply = try reply(to: Command(request: ["DEL", "a", "x"].map { Array($0.utf8) }), from: shards)

@@ -73,7 +73,7 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "new")
     }
 
-    @Test func leaderReadSeesWritesPrecedingAnEarlyLearnedSlot() {
+    @Test func leaderReadSeesWritesOrderedBeforeSlotThatFollowerLearnedEarly() {
         let cluster = Datacenters(.lease)
         let copy = cluster.write("COPY k copy", at: 3)
         cluster.pass(25)
@@ -165,7 +165,7 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 0.1)
     }
 
-    @Test func aForwardedReadSkipsTheTablesQueue() {
+    @Test func forwardedReadIsNotDelayedBySlowTableThread() {
         let cluster = Datacenters(.lease)
         cluster.world[1].tableDelay = 300_000...300_000
         let read = cluster.wait(cluster.read("GET k", at: 2))
@@ -181,7 +181,7 @@ struct DistanceTests {
         #expect(trips[2] < trips[0] && trips[1] < trips[0] + 0.5)
     }
 
-    @Test func pipelinedReadsDoNotOvertakeAReadAwaitingExpiry() {
+    @Test func pipelinedReadsDoNotOvertakeReadOfExpiredKey() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
         cluster.pass(300)
@@ -192,7 +192,7 @@ struct DistanceTests {
         #expect(reads[0].reply == .outcome(.values([Array("new".utf8), nil])))
     }
 
-    @Test func pipelinedReadsDoNotOvertakeALongReadAwaitingExpiry() {
+    @Test func pipelinedReadsDoNotOvertakeLongReadOfExpiredKey() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
         cluster.pass(300)
@@ -202,7 +202,7 @@ struct DistanceTests {
         #expect(reads.map { cluster.wait($0).text } == [nil, "new", "old"])
     }
 
-    @Test func longReadAwaitingExpiryFinishesUnderSteadyTTLWrites() {
+    @Test func longReadOfExpiredKeyIsNotStarvedByTTLWrites() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
         cluster.pass(300)
@@ -232,7 +232,7 @@ struct DistanceTests {
         #expect(reads.allSatisfy { cluster.wait($0).roundTrips < 3 })
     }
 
-    @Test func scriptsOfABusyConnectionRunLocallyOnceTheLeaseIsBack() {
+    @Test func scriptsRunLocallyAgainOnceReadLeaseIsRegained() {
         let cluster = Datacenters(.everywhere)
         cluster.world.isolate(NodeID(rawValue: 3))
         cluster.wait(cluster.write("SET k new", at: 1))
@@ -285,7 +285,7 @@ struct DistanceTests {
         #expect(cluster.wait(watch).roundTrips < 1.2)
     }
 
-    @Test func scriptWaitsForAnOpenWriteAtTheHolderWithoutForwarding() {
+    @Test func scriptAtLeaseholderWaitsLocallyForUndecidedWrite() {
         let cluster = Datacenters(.everywhere)
         cluster.write("SET k new", at: 1)
         cluster.pass(40)

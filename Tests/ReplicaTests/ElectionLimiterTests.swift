@@ -12,7 +12,7 @@ import Testing
         var places: [ReplicaCounter.Registration] = []
         for _ in 0..<2 {
             #expect(limiter.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: at(1)))
-            places.append(limiter.candidates.register())
+            places.append(limiter.candidateCounter.register())
         }
         #expect(!limiter.mayCampaign(preferredPeer: nil, leaderlessSince: .zero, at: at(1)))
         places.removeLast()
@@ -48,14 +48,14 @@ import Testing
 
     @Test func stuckCandidatesDoNotBlockANewGroupsElection() throws {
         let limiter = ElectionLimiter()
-        let places = (0..<31).map { _ in limiter.candidates.register() }
+        let places = (0..<31).map { _ in limiter.candidateCounter.register() }
         defer { withExtendedLifetime(places) {} }
         let shard = try LoneShard(elections: limiter)
         shard.run()
         #expect(shard.server.report.role == .leader)
     }
 
-    @Test(arguments: [16, 17]) func onlyANodeWithManyGroupsBacksOff(groupCount: Int) throws {
+    @Test(arguments: [16, 17]) func timeoutBackoffAppliesOnlyAboveSixteenGroups(groupCount: Int) throws {
         let clock = try LoneShard()
         let leases = SharedLeases(process: 1)
         for ordinal in 0..<groupCount { _ = leases.registerForSharedHeartbeats(ofShard: ordinal) }
@@ -68,7 +68,7 @@ import Testing
     }
 
     /// A node that a CPU quota stops for 90 ms at a time is starved. One that takes a step every 10 ms is only busy.
-    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func throttledNodeIsStarvedButBusyNodeIsNot(gap: Int64, starvation: Int64)
+    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func onlyLongCPUPausesCountAsStarvation(gap: Int64, starvation: Int64)
         throws
     {
         let clock = try LoneShard()
@@ -97,7 +97,7 @@ import Testing
         #expect(!limiter.mayHandOverLeadership(at: at(109)) && limiter.mayHandOverLeadership(at: at(110)))
     }
 
-    @Test func starvedNodeCatchesUpOnMissedHandovers() {
+    @Test func cpuStarvedNodeMayMakeUpMissedHandoversInABurst() {
         let limiter = ElectionLimiter()
         limiter.recordHandover(at: at(10_000), backoff: 8)
         var count = 0

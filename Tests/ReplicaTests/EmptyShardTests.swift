@@ -25,7 +25,7 @@ import Testing
         #expect(replies.contains(.outcome(.integer(1))))
     }
 
-    @Test func emptyGroupServesNothingFromAnUnclaimedDirectory() throws {
+    @Test func emptyShardServesNothingUntilItsDataDirectoryIsClaimed() throws {
         let shard = try LoneShard(firstRange: try KeyRange(text: "*"))
         var replies: [ServiceReply] = []
         shard.server.clusterMapBecameKnown(isDirectoryClaimed: false)

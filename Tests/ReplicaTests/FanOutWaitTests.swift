@@ -26,7 +26,7 @@ import Testing
 
     /// If `second` is nil, the second leader does not answer.
     @Test(arguments: [false, true], [-1, 0, 1, nil] as [Int64?])
-    func blockedClientCountsAsNewUntilEveryShardCheckedItsKeys(hasWaited: Bool, second: Int64?) throws {
+    func multiShardWaitCountsAsCheckedOnlyAfterEveryShardAnswers(hasWaited: Bool, second: Int64?) throws {
         let shards = Shards()
         let described = try [("low", "..m"), ("high", "m..")].map {
             ShardDescription(id: ShardID(name: $0), name: $0, keys: try KeyRange(text: $1), preferredLeader: nil)

@@ -46,7 +46,7 @@ import Testing
         world.run(for: .milliseconds(3_000))
         let server = try #require(world.leader?.life?.server)
         var reply: ServiceReply?
-        server.execute(.query(.part(PartRead())), isLocal: false) { reply = $0 }
+        server.execute(.query(.part(ParticipantRead())), isLocal: false) { reply = $0 }
         world.run(for: .milliseconds(500))
         #expect(server.report.featureLevel == .newest)
         guard case .outcome? = reply else {

@@ -37,14 +37,14 @@ private let day: UInt64 = 86_400_000
     }
 
     /// The readings are old because the promises were queued while the leader was paused.
-    @Test func oldReadingsOfAllClocksDoNotMakeTheTimeLag() {
+    @Test func delayedClockReadingsDoNotMakeGroupTimeLag() {
         var clock = clock([day + 600, day, day], at: after(0))
         clock.record(wallClock: Stamp(rawValue: day + 650), of: nodes[1], at: after(50))
         clock.slewTowardsWallClocks(of: all, at: after(50))
         #expect(clock.unixMilliseconds(at: after(50)) == day + 650)
     }
 
-    @Test func slowClockReportedOnlyInPromiseDoesNotSetGroupTime() {
+    @Test func groupTimeStaysUnknownIfLaggingReadingCameFromAPromise() {
         var clock = GroupClock()
         clock.record(wallClock: Stamp(rawValue: day + 600), of: nodes[0], at: after(0))
         clock.record(wallClock: Stamp(rawValue: day), of: nodes[1], at: after(0), inPromise: true)

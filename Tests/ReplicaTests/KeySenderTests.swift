@@ -31,7 +31,7 @@ struct KeySenderTests {
 
     @Test func elementOrderMovesWithTheKey() throws {
         let move = try Move()
-        move.source.rules = .fourth
+        move.source.rules = .level4
         try move.source.run(.request("HSET m z 1 a 2"))
         let order = try #require(try move.source.table.rows.collection(of: Self.key)?.order)
         let elements = try move.source.elements(of: Self.key)
@@ -46,7 +46,7 @@ struct KeySenderTests {
         move.receiverLevel = .v8
         try move.source.run(.write(SetStrings(pairs: (["a"] + (0..<1200).map { "m\($0)" }).map { .init(key: Array($0.utf8), value: []) })))
         move.sender.start()
-        #expect(move.run { move.target.table.machine.transfers.incoming?.hasArrived == true })
+        #expect(move.run { move.target.table.machine.transfers.initialTransfer?.hasArrived == true })
         if changesLeader {
             move.sender.stop()
             move.sender.start()
@@ -190,7 +190,7 @@ struct KeySenderTests {
         #expect(try [Self.key, other].map(move.target.elements) == expected)
     }
 
-    @Test func receiverGetsTheLibrariesAsOfTheHandover() throws {
+    @Test func targetShardGetsFunctionLibrariesAsOfHandover() throws {
         func library(_ name: String, _ source: String) -> FunctionLibrary {
             FunctionLibrary(name: Array(name.utf8), source: Array(source.utf8), functions: [])
         }
@@ -201,7 +201,7 @@ struct KeySenderTests {
         try move.source.run(.changeLibraries(.load([library("a", "new")], .flush)))
         #expect(move.run { move.sender.replicatedStage == .finished })
         #expect(move.target.table.machine.libraries.all == [library("a", "new")])
-        let attempt = try #require(move.target.table.machine.transfers.incoming).attempt
+        let attempt = try #require(move.target.table.machine.transfers.initialTransfer).attempt
         #expect(
             try move.target.run(.transfer(.libraries(attempt: attempt, .load([], .flush)))) == .failed(.transferOutdated), "it comes late")
     }
@@ -249,7 +249,7 @@ struct KeySenderTests {
     }
 
     /// Copying the keys takes longer than writes may wait, and the writes that get through change them all again.
-    @Test func handoverFinishesThoughAllKeysChangeAfterEachWriteDelay() throws {
+    @Test func handoverFinishesEvenIfAllKeysChangeBetweenWritePauses() throws {
         let move = try Move()
         // Steps do not grow on such a link.
         move.bytesPerMillisecond = 1_000
@@ -329,7 +329,7 @@ struct KeySenderTests {
     }
 
     /// The collection is replaced while each step is sent, unless writes are delayed.
-    @Test func aCollectionThatIsReplacedAgainAndAgainIsHandedOver() throws {
+    @Test func handoverFinishesEvenIfCollectionIsRepeatedlyReplaced() throws {
         let move = try Move()
         var last: UInt8 = 0
         func replace() throws {
@@ -431,7 +431,7 @@ struct KeySenderTests {
         #expect(move.run { move.sender.replicatedStage == .finished } && !move.sender.delaysClientWrites)
     }
 
-    @Test func writesAreDelayedSoonerIfALongCommandEndsWithoutHandover() throws {
+    @Test func movePausesWritesSoonerAfterALongCommandEnds() throws {
         let move = try Move()
         try move.source.run(.write(SetString(key: Self.key, value: [1])))
         move.isLockedUnlessHeld = true
@@ -452,7 +452,7 @@ struct KeySenderTests {
         #expect(hasFinished && !move.sender.refusesLocksOnMovingKeys)
     }
 
-    @Test func locksAreAllowedAgainIfOnlyALongCommandBlocksHandover() throws {
+    @Test func moveStopsRefusingLocksIfOnlyALongCommandBlocksHandover() throws {
         let move = try Move()
         move.isLockedUnlessHeld = true
         move.sender.start()

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct LateClockResetTests {
     /// After a restart, the table applies a clock reset long after the leader took its time from the wall clocks.
-    @Test func lateClockResetDoesNotMakeTheShardsTimeLag() throws {
+    @Test func replayedClockResetDoesNotMakeShardTimeLag() throws {
         let shard = try LoneShard()
         shard.run()
         var report = KeyExpiryReport(newestAppliedEntryTime: 0, nextKeyExpiryTime: nil, expiredKeys: nil)

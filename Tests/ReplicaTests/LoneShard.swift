@@ -103,7 +103,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         server.onEvent = { [unowned self] in if case .problem(let problem) = $0 { problems.append(problem) } }
     }
 
-    var knowsServedKeyRange: Bool { machine.transfers.incoming != nil }
+    var knowsServedKeyRange: Bool { machine.transfers.initialTransfer != nil }
 
     func setServedRanges(keys: [KeyRange]) { keysOfScripts = keys }
 
@@ -272,7 +272,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// The long reads so far. The test answers them.
     private(set) var longReads: [Query] = []
 
-    func readOnView(_ query: Query, at time: ReadTime) { longReads.append(query) }
+    func readOnSeparateThread(_ query: Query, at time: ReadTime) { longReads.append(query) }
 
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
         !answersInline ? nil : try? machine.answer(query, from: rows, at: point.readTime.groupClockMilliseconds)

@@ -29,7 +29,7 @@ final class Move: TimingPort {
 
     init(elementsPerBatch: Int = 10, electionTimeout: TimeSpan = .milliseconds(300)) throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
-        let access = TransferEndpoints(
+        let access = KeyMoveOperations(
             mergeSourceShardID: nil,
             write: { [unowned self] mutation, completion in
                 if case .transfer(.handOver) = mutation, now < transactionsEndAt || isLockedUnlessHeld && !sender.delaysClientWrites {

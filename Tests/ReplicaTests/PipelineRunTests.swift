@@ -81,7 +81,7 @@ private final class FourShards: CrossShardPort, NodeStatusProvider {
         }
     }
 
-    func run(_ command: Command, rows: any ProcedureRows, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {}
+    func run(_ command: Command, rows: any CrossShardRowSource, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {}
     func statusJSON(completion: @escaping (String) -> Void) {}
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
 }

@@ -34,7 +34,7 @@ struct Scripts: BudgetedProcedurePort {
     }
 }
 
-func script(_ name: String, _ key: String, _ position: Procedure.Position? = .amongProcedures) -> Procedure {
+func script(_ name: String, _ key: String, _ position: Procedure.PipelineContext? = .amongProcedures) -> Procedure {
     Procedure(requests: [CopiedArguments([bytes(name), bytes(name)])], keys: [bytes(key)], position: position)
 }
 
@@ -122,7 +122,7 @@ private final class Leader {
         #expect(leader.shard.running.count == slowCount)
     }
 
-    @Test func scriptSeesValuesThatUnappliedCommandsMoveToItsKey() throws {
+    @Test func scriptSeesResultsOfUnappliedRenameAndLmove() throws {
         let leader = try Leader()
         let entries = leader.shard.commands.count
         leader.shard.heldCommits = []
@@ -134,7 +134,7 @@ private final class Leader {
     }
 
     /// Commands are applied while later ones are staged, for long enough that staging begins again.
-    @Test func stagedWritesStayCorrectWhileTheTableCatchesUp() throws {
+    @Test func scriptsSeePendingWritesWhileTableCatchesUp() throws {
         let leader = try Leader()
         let entries = leader.shard.commands.count
         leader.shard.heldCommits = []
@@ -148,7 +148,7 @@ private final class Leader {
         #expect(leader.shard.commands.count == entries + 800 && leader.shard.running.isEmpty)
     }
 
-    @Test(arguments: [ReadMode.lease, .quorum]) func onlyABudgetedScriptThatWritesNothingRunsAsARead(reads: ReadMode) throws {
+    @Test(arguments: [ReadMode.lease, .quorum]) func onlyShortReadOnlyScriptsBypassTheLog(reads: ReadMode) throws {
         let leader = try Leader(reads: reads)
         let entries = leader.shard.commands.count
         let scripts = [script("take", "none"), script("take", "first"), script("slow", "first"), script("read", "first")]
@@ -159,14 +159,14 @@ private final class Leader {
         #expect((leader.shard.server.tableForLeaseReads() == nil) == (reads == .quorum))
     }
 
-    @Test func scriptRunAsAReadSeesNoUnappliedWrite() throws {
+    @Test func readOnlyScriptDoesNotSeeUnappliedWrites() throws {
         let leader = try Leader()
         leader.shard.heldCommits = []
         leader.send(set("first", "new"))
         #expect(leader.read(script("read", "first")) == "2")
     }
 
-    @Test func scriptWithALockedKeyOrMissingSourceNeedsALogEntry() throws {
+    @Test func readOnlyScriptFallsBackToLogIfKeyIsLockedOrSourceIsMissing() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
         leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
@@ -198,7 +198,7 @@ private final class Leader {
     }
 
     /// Another leader's time may be slightly behind, so the key might not have expired there.
-    @Test func scriptThatReadsAKeyWithUnloggedExpiryNeedsALogEntry() throws {
+    @Test func readOnlyScriptFallsBackToLogIfKeyExpiryIsNotYetLogged() throws {
         let leader = try Leader()
         leader.send(.request("SET brief 1 PX 5"))
         leader.shard.now = leader.shard.now + .milliseconds(10)
@@ -235,7 +235,7 @@ private final class Leader {
         #expect(leader.outcomes(2) == [.value(bytes("-")), .value(bytes("-"))])
     }
 
-    @Test func pipelinedReadsOutcomeIsKeptForRetriesUpToASizeLimit() throws {
+    @Test func pipelinedReadResultIsCachedForRetriesUnlessTooLarge() throws {
         let leader = try Leader()
         let large = String(repeating: "x", count: 300_000)
         leader.send(set("large", large))
@@ -257,7 +257,7 @@ private final class Leader {
         #expect(leader.replies == ["2", "1", "2"])
     }
 
-    @Test func commandOvertakesOnlyOtherSessionsWaitingScripts() throws {
+    @Test func commandOvertakesQueuedScriptsOfOtherSessionsOnly() throws {
         var limits = ShardLimits()
         limits.procedureInstructionsMax = 2000
         let leader = try Leader(limits: limits)
@@ -286,7 +286,7 @@ private final class Leader {
         #expect(leader.replies == ["a", "1"])
     }
 
-    @Test func budgetedScriptsWaitForALockAndThenShareACommit() throws {
+    @Test func shortScriptsWaitForALockAndThenCommitTogether() throws {
         let leader = try Leader()
         let (first, second) = (TransactionID(number: 1, coordinator: 7), TransactionID(number: 2, coordinator: 7))
         let keys = ReadWriteSet([bytes("k")], isExclusive: true)
@@ -315,7 +315,7 @@ private final class Leader {
         #expect(leader.outcomes(3) == [.done])
     }
 
-    @Test func loggedReadIsNotBoundByTheRemoteWriteAnswerLimit() throws {
+    @Test func writeReplySizeLimitDoesNotApplyToReadsInTheLog() throws {
         var limits = ShardLimits()
         limits.remoteWriteAnswerBytesMax = 1000
         let leader = try Leader(limits: limits)
@@ -326,7 +326,7 @@ private final class Leader {
     }
 
     /// The second script waits for the lock before the first one is sent again. Then both are in one job, which leaves out the second.
-    @Test func scriptBlockedByALockWaitsForItsPredecessorsRetry() throws {
+    @Test func lockBlockedScriptRunsAfterRetryOfPrecedingScript() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
         leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
@@ -365,8 +365,8 @@ private final class Leader {
     }
 
     /// Without a position, as from a node that does not know the feature level.
-    @Test(arguments: [nil, Procedure.Position.amongCommands]) func fullDiskGivesEveryWritingScriptADefiniteError(
-        position: Procedure.Position?
+    @Test(arguments: [nil, Procedure.PipelineContext.amongCommands]) func fullDiskGivesEveryWritingScriptADefiniteError(
+        position: Procedure.PipelineContext?
     )
         throws
     {
@@ -395,7 +395,7 @@ private final class Leader {
         #expect(leader.replies == Array(repeating: "DISKFULL", count: 200) + ["1"])
     }
 
-    @Test(arguments: [true, false]) func aLeaderThatLacksAScriptGetsItsSource(hasScript: Bool) throws {
+    @Test(arguments: [true, false]) func scriptSourceIsResentIfLeaderLacksIt(hasScript: Bool) throws {
         let leader = try Leader()
         if hasScript { leader.shard.scripts[[1]] = [2] }
         var procedure = script("increment", "first")

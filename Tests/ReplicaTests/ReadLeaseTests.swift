@@ -39,7 +39,7 @@ import Testing
         return (world, try #require(world.leader?.life))
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func leaseReadsRequireHighestSlotAppliedByAnyReplica(seed: UInt64) throws {
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func leaseReadsWaitForHighestSlotAppliedByAnyReplica(seed: UInt64) throws {
         let (world, first) = try start(seed: seed)
         // The followers choose without the leader's own write.
         first.machine.ledgerDelay = 30_000...60_000
@@ -70,7 +70,7 @@ import Testing
         #expect(point(of: leader, by: FixedClocks(leader, later: 301, wallLater: 301)) == nil)
     }
 
-    @Test func processPauseSeenByAnotherEventLoopEndsLease() throws {
+    @Test func leaseEndsWhenAnyEventLoopDetectsAProcessPause() throws {
         let (world, leader) = try start(seed: 1)
         #expect(point(of: leader) != nil)
         leader.machine.stampSkew += 1000

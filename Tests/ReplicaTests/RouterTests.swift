@@ -101,7 +101,7 @@ import Testing
         #expect(first.asked.isEmpty, "nothing happened")
     }
 
-    @Test func sortPatternReachesAShardWhoseLowerBoundHas0xFFBytes() throws {
+    @Test func sortPatternIsCrossShardEvenIfRangeBoundHas0xFFBytes() throws {
         let shards = try [("shard1", #"..a\xff\xffm"#), ("shard2", #"a\xff\xffm.."#)].map { name, keys in
             ShardDescription(id: ShardID(name: name), name: name, keys: try KeyRange(text: keys), preferredLeader: nil)
         }
@@ -214,7 +214,7 @@ import Testing
     }
 
     /// The first release stores the shard in the bits from 48 up, and the row id below them, for every shard.
-    @Test func cursorSkipsNoKeysAcrossNodesOfTheFirstRelease() throws {
+    @Test func scanCursorSharedWithFirstReleaseSkipsNoKeys() throws {
         for ordinal in [0, 1, 31, 32, 33, 511, 1023] {
             for after: UInt64 in [0, 1, 4096, 1 << 37, 1 << 42, 1 << 46] {
                 #expect(ScanCursor(rawValue: UInt64(ordinal) << 48 | after) == ScanCursor(shardOrdinal: ordinal, afterRowID: after))

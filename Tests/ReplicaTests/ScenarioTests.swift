@@ -48,7 +48,7 @@ struct ScenarioTests {
     }
 
     /// redis-py and go-redis send a command again after 5 s.
-    @Test(arguments: [UInt16(1), 2]) func writeWithoutAQuorumFailsBeforeClientLibrariesRetry(node: UInt16) throws {
+    @Test(arguments: [UInt16(1), 2]) func writeWithoutQuorumFailsBeforeTypicalClientTimeout(node: UInt16) throws {
         let world = try makeWorld()
         world.isolate(NodeID(rawValue: node))
         let start = world.now
@@ -252,7 +252,7 @@ struct ScenarioTests {
         finish(world)
     }
 
-    @Test func answerToAnEarlierProcessIsIgnoredAfterRestart() throws {
+    @Test func restartedNodeIgnoresAnswersMeantForItsPreviousProcess() throws {
         let world = try makeWorld(reads: .quorum)
         #expect(world[1].answer(.set("wrong"), key: "other") == .outcome(.set(isApplied: true, previous: nil)))
         world[1].tableDelay = 300_000...300_000

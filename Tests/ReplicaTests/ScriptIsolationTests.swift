@@ -71,7 +71,7 @@ private final class Leader: ProcedurePort {
         settle()
     }
 
-    func sendScript(_ name: String, key: String, at position: Procedure.Position? = nil, connection: UInt64? = nil) {
+    func sendScript(_ name: String, key: String, at position: Procedure.PipelineContext? = nil, connection: UInt64? = nil) {
         send(
             name, .procedure(Procedure(requests: [CopiedArguments([bytes(name)])], keys: [bytes(key)], position: position)),
             connection: connection)
@@ -122,7 +122,7 @@ private final class Leader: ProcedurePort {
 }
 
 @Suite struct ScriptIsolationTests {
-    @Test func longEffectsAreEncodedOffTheEventLoopWhileTheirKeysStayClaimed() throws {
+    @Test func encodingLargeScriptEffectsBlocksOnlyWritesToTheSameKeys() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         let effects = Transaction(conditions: [], commands: [.mutation(.request("INCR k"))], reply: [1])
@@ -165,7 +165,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["neighbour", "later", "script", "behind"])
     }
 
-    @Test func readOnlyScriptUsesItsViewAndBlocksNoWriterOfOtherKeys() throws {
+    @Test func readOnlyScriptReadsASnapshotAndDoesNotBlockOtherKeys() throws {
         let leader = try Leader()
         leader.send("first", set("other", "1"))
         leader.sendScript("script", key: "k")
@@ -188,7 +188,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.isEmpty)
     }
 
-    @Test func scriptThatReadsKeyWithUnloggedExpiryConflictsWithItsOverwrite() throws {
+    @Test func scriptConflictsIfExpiredKeyItReadIsOverwritten() throws {
         let leader = try Leader()
         leader.send("set", .request("SET other 1 PX 100"))
         leader.shard.heldSearches = []
@@ -200,7 +200,7 @@ private final class Leader: ProcedurePort {
         #expect(!leader.answered.contains("script"))
     }
 
-    @Test func scriptViewRefusesToReadALockedKey() throws {
+    @Test func scriptCannotReadALockedKey() throws {
         let leader = try Leader()
         leader.lock("other", number: 1)
         leader.sendScript("script", key: "k")
@@ -279,7 +279,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.outcomes["script"] == .value([1]) && leader.outcomes["next"] == .value([1]))
     }
 
-    @Test func nextScriptRunsAfterOneExhaustsItsExtraTime() throws {
+    @Test func nextScriptRunsAfterOneExceedsItsExtendedTimeLimit() throws {
         let leader = try leaderWithLongScript(count: 8000)
         leader.sendScript("next", key: "list")
         leader.shard.run(for: .milliseconds(4700))
@@ -287,7 +287,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.current?.name == "next")
     }
 
-    @Test func scriptLosesExtraTimeOnceAnsweredOrOverTheKeyLimit() throws {
+    @Test func scriptTimeLimitResetsAfterReplyOrTooManyKeyReads() throws {
         let answered = try leaderWithLongScript(count: 400)
         answered.shard.run(for: .milliseconds(3300))
         #expect(answered.current?.view.timeLimit.current == .milliseconds(2500))
@@ -299,8 +299,8 @@ private final class Leader: ProcedurePort {
         #expect(view.timeLimit.current == .milliseconds(2500))
     }
 
-    @Test func shortRequestTimeoutLowersTheKeyLimitForExtraTime() throws {
-        let limit = ScriptTimeLimit(initial: .milliseconds(100), growthMax: .milliseconds(700))
+    @Test func shortRequestTimeoutLowersKeyCountThatExtendsScriptTimeLimit() throws {
+        let limit = ScriptTimeLimit(baseLimit: .milliseconds(100), extraTimeMax: .milliseconds(700))
         let row = FoundRow(content: .string([1]), expiresAt: nil)
         for _ in 0..<10_000 { limit.recordKeyRead(row) }
         #expect(limit.current == .milliseconds(800))
@@ -309,7 +309,7 @@ private final class Leader: ProcedurePort {
     }
 
     @Test(arguments: [(100, false, 3200), (4000, true, 3200), (4000, false, 4200)])
-    func onlyReadingStoredDataEarnsAScriptExtraTime(count: Int, listsKeys: Bool, milliseconds: Int64) throws {
+    func scriptTimeLimitGrowsOnlyByReadingStoredData(count: Int, listsKeys: Bool, milliseconds: Int64) throws {
         let leader = try leaderWithLongScript(count: count, listsKeys: listsKeys)
         leader.shard.run(for: .milliseconds(milliseconds))
         #expect(leader.error(of: "script")?.hasPrefix("ERR the script has run for") == true)
@@ -325,7 +325,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered.count == 12)
     }
 
-    @Test func scriptsSecondRunClaimsOnlyTheKeysItUsedBefore() throws {
+    @Test func rerunScriptBlocksWritesOnlyToKeysOfItsFirstRun() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         for attempt in 1...2 {
@@ -337,7 +337,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["push 1", "other 1", "other 2", "script", "push 2"])
     }
 
-    @Test func scriptWithNewKeysInEachRunSucceedsOnItsFourthRun() throws {
+    @Test func scriptThatKeepsConflictingOnNewKeysSucceedsOnFourthRun() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         for attempt in 1...4 {
@@ -358,7 +358,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.ask(.query(.get(key: bytes("k")))) == .value(bytes("1")))
     }
 
-    @Test func logTimeIsFrozenForAScriptWhoseKeyExpiredInItsLastRun() throws {
+    @Test func scriptRerunAfterKeyExpiryBlocksOtherTTLWrites() throws {
         let leader = try Leader()
         for attempt in 1...2 {
             leader.send("renewal", .request("SET k 1 PX 300"))
@@ -397,7 +397,7 @@ private final class Leader: ProcedurePort {
     }
 
     /// The first script's effects fail, so the second may have been stopped by a state that never exists.
-    @Test func stoppedScriptRerunsIfWritesItReadAreDiscarded() throws {
+    @Test func stoppedScriptRerunsIfItReadWritesThatWereDiscarded() throws {
         let leader = try Leader()
         leader.sendScript("one", key: "k")
         leader.sendScript("two", key: "k")
@@ -456,7 +456,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["one", "write"])
     }
 
-    @Test func scriptThatCountsKeysRerunsWhileOtherWritesWait() throws {
+    @Test func scriptThatCountsKeysBlocksOtherWritesOnRerun() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
         for attempt: Int64 in 1...2 {
@@ -467,8 +467,9 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["key 1", "script", "key 2"])
     }
 
-    @Test(arguments: [nil, Procedure.Position.amongCommands]) func laterLocksWaitForAScriptThatALockBlocked(at: Procedure.Position?) throws
-    {
+    @Test(arguments: [nil, Procedure.PipelineContext.amongCommands]) func newLocksQueueBehindAScriptWaitingForALock(
+        at: Procedure.PipelineContext?
+    ) throws {
         let leader = try Leader()
         leader.lock("k", number: 1)
         leader.sendScript("script", key: "k", at: at, connection: 1)
@@ -483,7 +484,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["lock 1", "lock 3", "abort", "script", "lock 2"])
     }
 
-    @Test func aScriptsWaitForLocksEndsWithADefiniteError() throws {
+    @Test func scriptFailsWithBusyAfterWaitingTooLongForLocks() throws {
         let leader = try Leader()
         leader.lock("k", number: 1)
         leader.sendScript("script", key: "k")
@@ -498,8 +499,8 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         leader.send("lock", .twoPhase(.lock(transaction(1), ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 1_000)))
         leader.send("write", set("k", "1"))
-        var renewal = PartRead()
-        renewal.holder = transaction(1)
+        var renewal = ParticipantRead()
+        renewal.lockOwner = transaction(1)
         for _ in 0..<6 {
             leader.shard.run(for: .milliseconds(400))
             _ = leader.ask(.query(.part(renewal)))
@@ -637,7 +638,7 @@ private final class Leader: ProcedurePort {
         return leader
     }
 
-    @Test func longWholeDatabaseTransactionRunsOutsideTheLogFirst() throws {
+    @Test func longWholeDatabaseTransactionIsTrialRunBeforeBeingLogged() throws {
         let leader = try leaderWithLongList()
         let scan: Command = .query(.scan(after: 0, count: 10, pattern: bytes("weight*"), kind: nil, in: .first))
         let parts: [Command] = [
@@ -654,7 +655,7 @@ private final class Leader: ProcedurePort {
         #expect(
             try SessionCommand(bytes: #require(leader.shard.commands.last)).mutation
                 == .transaction(Transaction(conditions: [], commands: parts)))
-        #expect(try SessionCommand(bytes: #require(leader.shard.commands.last)).rules == .unrefusable)
+        #expect(try SessionCommand(bytes: #require(leader.shard.commands.last)).rules == .approvedLongTransaction)
     }
 
     @Test func keysThatASortPatternReadsStayOutOfTheLog() throws {
@@ -668,7 +669,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.shard.commands.count { $0.firstRange(of: bytes("weight2")) != nil } == 1)
     }
 
-    @Test func aTransactionOnAWholeDatabaseEndsBeforeOtherWritesTimeOut() throws {
+    @Test func slowWholeDatabaseTransactionIsAbortedBeforeOtherWritesTimeOut() throws {
         let leader = try leaderWithLongList()
         let parts: [Command] = [.mutation(push("list")), .query(.request("LPOS list none")), .query(.count)]
         leader.send("long", .transaction(Transaction(conditions: [], commands: parts)))
@@ -694,7 +695,7 @@ private final class Leader: ProcedurePort {
     }
 
     /// The sender has no table, so its answers have a low limit. `XREADGROUP` stops at half of that.
-    @Test func xreadgroupInLongTransactionKeepsSendersReplySizeLimit() throws {
+    @Test func xreadgroupInLongTransactionKeepsItsReplySizeLimit() throws {
         var limits = ShardLimits()
         (limits.remoteWriteAnswerBytesMax, limits.workUnitsPerStepMax) = (20_000, 50)
         let (shard, node) = (try LoneShard(limits: limits), NodeID(rawValue: 9))
@@ -722,7 +723,7 @@ private final class Leader: ProcedurePort {
         #expect(leader.shard.server.queueLengths.readsWaitingAtReplica == before + 1)
     }
 
-    @Test func effectsAreAppliedAsOfTheScriptsTime() throws {
+    @Test func scriptWritesAreAppliedAtTheScriptsTimestamp() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "stream")
         let time = try #require(leader.current?.view.time)

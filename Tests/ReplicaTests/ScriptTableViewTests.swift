@@ -11,7 +11,7 @@ import Testing
         rows.put(bytes("expired"), [], expiry: .at(100), slot: 1)
         rows.put(bytes("lasting"), [], expiry: .at(101), slot: 1)
         rows.advance(to: 99)
-        let limit = ScriptTimeLimit(initial: .milliseconds(1000), growthMax: .milliseconds(1000))
+        let limit = ScriptTimeLimit(baseLimit: .milliseconds(1000), extraTimeMax: .milliseconds(1000))
         let view = ScriptTableView(MemoryView(rows), StateMachine(), at: 100, level: .newest, timeLimit: limit)
         #expect(try view.answer(.scan(after: 0, count: 10, pattern: nil)) == .page(next: 0, keys: [bytes("lasting")]))
     }

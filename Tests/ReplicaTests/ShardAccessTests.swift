@@ -212,7 +212,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.numbers == [2, 3, 3, 3] && node.sent.isEmpty)
     }
 
-    @Test func formerLeadersLateAnswerInvalidatesLaterReadsInFlight() throws {
+    @Test func lateAnswerFromFormerLeaderCausesLaterReadsToBeResent() throws {
         let node = try RemoteNode()
         let first = node.read(count: 2)
         node.shard.received(.queryRefused(token: first[1], .notLeader(n3.rawValue)), from: n2)
@@ -223,7 +223,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.numbers == [2, 3])
     }
 
-    @Test func clientRetriesABusyLeaderUntilItKeepsSayingNotLeader() throws {
+    @Test func clientRetriesBusyLeaderAndSwitchesAfterTwoNotLeaderReplies() throws {
         let node = try RemoteNode()
         node.shard.execute(.mutation(.write(DeleteKeys(keys: [[1]]))), isLocal: false) { _ in }
         guard case .propose(let session, let sequence, _, _) = node.takeSent().first?.message else { throw Unexpected() }
@@ -279,7 +279,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(replies.count == 1, "only the refused write has failed")
     }
 
-    @Test func lateRefusalDoesNotMakeTheClientSkipTheNextNode() throws {
+    @Test func lateRefusalFromPreviousNodeDoesNotChangeRetryTarget() throws {
         let node = try RemoteNode()
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { _ in }
         guard case .query(let token, _, _) = node.takeSent().first?.message else { throw Unexpected() }
@@ -311,7 +311,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().map(\.message) == [.noReplica, .queryRefused(token: 3, .notLeader(nil))])
     }
 
-    @Test func keyChangesAreFetchedRemotelyAndGapsAreReported() throws {
+    @Test func keyChangeSubscriptionDeliversRemoteChangesAndReportsGaps() throws {
         let node = try RemoteNode()
         let change = KeyChanges([KeyChange(key: [1], events: [.string("set")])])
         node.shard.setKeyChangeReporting(true)
@@ -342,7 +342,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().isEmpty)
     }
 
-    @Test func cachesAreInvalidatedRepeatedlyWithoutChangeReports() throws {
+    @Test func clientCachesAreFlushedPeriodicallyIfKeyChangeReportsStop() throws {
         let node = try RemoteNode()
         node.shard.setKeyChangeReporting(true)
         node.run(for: ClusterSettings().stalenessMax * 2)

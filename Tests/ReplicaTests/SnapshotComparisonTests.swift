@@ -6,7 +6,7 @@ import Testing
 struct SnapshotComparisonTests {
     private let nodes = [1, 2, 3].map { NodeID(rawValue: $0) }
     private var comparison = SnapshotComparison(
-        SnapshotOffer(slot: Slot(9), byteCount: 7, fileHash: 3), localSnapshotHash: TableHash(slot: Slot(9), value: 5),
+        SnapshotDescriptor(slot: Slot(9), byteCount: 7, fileHash: 3), localSnapshotHash: TableHash(slot: Slot(9), value: 5),
         of: NodeID(rawValue: 1),
         at: .zero)
 

@@ -27,7 +27,7 @@ struct SnapshotFetchTests {
     }
 
     private mutating func begin() {
-        let need = SnapshotNeed(peer: leader, atLeast: Slot(400), replayThrough: Slot(450))
+        let need = RequiredSnapshot(peer: leader, atLeast: Slot(400), replayThrough: Slot(450))
         let actions = fetch.start(need, others: [leader, follower], leader: leader, at: now)
         #expect(actions == [.sendRequest(follower, request(0, of: 0))], "the leader has enough to do")
     }
@@ -56,7 +56,7 @@ struct SnapshotFetchTests {
         #expect(fetch.requiredSnapshot == nil && fetch.progress == nil)
     }
 
-    @Test mutating func onlyTheAskedPeersProgressExtendsTheFirstChunkTimeout() {
+    @Test mutating func firstChunkTimeoutIsExtendedOnlyByProgressOfRequestedPeer() {
         begin()
         for _ in 1...10 {
             now = now + .milliseconds(1500)

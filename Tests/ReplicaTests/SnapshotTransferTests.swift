@@ -13,7 +13,7 @@ struct SnapshotTransferTests {
         var run = TransferRun(seed: seed)
         let isWhole = run.untilInstalled()
         #expect(isWhole, "seed \(seed): nothing after \(run.now)")
-        #expect(run.outstandingMax <= TransferWindow.chunkCountMax, "seed \(seed): more is under way than the disk has room for")
+        #expect(run.outstandingMax <= SnapshotChunkWindow.chunkCountMax, "seed \(seed): more is under way than the disk has room for")
     }
 }
 
@@ -29,7 +29,7 @@ private struct TransferRun {
 
     private static let size = UInt64(SnapshotChunk.bytesMax)
     private static let piece = [UInt8](repeating: 1, count: SnapshotChunk.bytesMax)
-    private let need = SnapshotNeed(peer: NodeID(rawValue: 2), atLeast: Slot(100), replayThrough: .none)
+    private let need = RequiredSnapshot(peer: NodeID(rawValue: 2), atLeast: Slot(100), replayThrough: .none)
     private let nodes = [2, 3].map { NodeID(rawValue: $0) }
 
     private var random: SeededRandom
@@ -37,22 +37,22 @@ private struct TransferRun {
     private var events: [(at: Instant, number: Int, event: Event)] = []
     private var eventCount = 0
     private var fetch = SnapshotFetch(supportedFeatureLevel: .newest, isWitness: false)
-    private var servers: [NodeID: SnapshotServing] = [:]
-    private var snapshots: [NodeID: SnapshotOffer] = [:]
+    private var servers: [NodeID: SnapshotSender] = [:]
+    private var snapshots: [NodeID: SnapshotDescriptor] = [:]
     private var life = 0
     /// The file on the receiver's disk, and how much of it is stored.
     private var kept: (slot: UInt64, hash: UInt64, upTo: UInt64) = (0, 0, 0)
     private var handed: UInt64 = 0
-    private var installed: SnapshotOffer?
+    private var installed: SnapshotDescriptor?
     private(set) var outstandingMax: UInt64 = 0
 
     init(seed: UInt64) {
         random = SeededRandom(seed: seed)
         let byteCount = UInt64.random(in: 1...12 * Self.size, using: &random)
         for node in nodes {
-            servers[node] = SnapshotServing()
+            servers[node] = SnapshotSender()
             let isSame = Bool.random(using: &random)
-            snapshots[node] = SnapshotOffer(
+            snapshots[node] = SnapshotDescriptor(
                 slot: Slot(isSame ? 120 : 120 + UInt64(node.rawValue)), byteCount: byteCount, fileHash: isSame ? 7 : UInt64(node.rawValue))
         }
     }
@@ -112,7 +112,7 @@ private struct TransferRun {
         }
     }
 
-    private mutating func serve(_ actions: [SnapshotServing.Action], at node: NodeID) {
+    private mutating func serve(_ actions: [SnapshotSender.Action], at node: NodeID) {
         for action in actions {
             switch action {
             case .prepareSnapshot: add(.offer(node), within: 8_000)

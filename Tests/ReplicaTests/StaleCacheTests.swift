@@ -37,7 +37,7 @@ import Testing
         #expect(count == 2 && world.failures == [])
     }
 
-    @Test func staleReplicaInvalidatesSubscribersAndIgnoresRenewals() throws {
+    @Test func staleReplicaFlushesSubscriberCachesAndIgnoresRenewals() throws {
         let world = makeWorld()
         let life = try #require(world[3].life)
         var sent: [KeyChanges?] = []

@@ -11,5 +11,5 @@ extension StandInShard {
 
 /// For a router whose test runs no script across shards.
 final class NoCrossShardRuns: CrossShardPort {
-    func run(_ command: Command, rows: any ProcedureRows, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {}
+    func run(_ command: Command, rows: any CrossShardRowSource, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {}
 }

@@ -45,7 +45,7 @@ struct StorageLifeTests {
     }
 
     /// An idle table reports nothing more.
-    @Test func fullDiskCompactsTheTailOfAnIdleLog() throws {
+    @Test func idleLogIsCompactedWhenDiskFills() throws {
         let shard = try LoneShard()
         shard.run()
         for number in 0..<10 { _ = shard.ask(set("\(number)")) }
@@ -114,7 +114,7 @@ struct StorageLifeTests {
         var made: AdministrationReply?
         shard.server.administer(.makeSnapshot) { made = $0 }
         #expect(shard.snapshotCalls == ["offer 0 fresh"])
-        let offer = SnapshotOffer(slot: Slot(9), byteCount: 7, fileHash: 3)
+        let offer = SnapshotDescriptor(slot: Slot(9), byteCount: 7, fileHash: 3)
         shard.tell(.snapshotReadyToSend(offer))
         #expect(made == .snapshot(offer))
         #expect(shard.server.report.newestSnapshot == offer)

@@ -7,7 +7,7 @@ import Testing
 struct StorageMailboxTests {
     private let mailbox = StorageMailbox()
     private let notified = Notified()
-    private let onlyCommits = AwaitedCompletions(includesLedgerCommits: true, includesAppliedEntries: false)
+    private let onlyCommits = CompletionWakeFilter(includesLedgerCommits: true, includesAppliedEntries: false)
     private let committed = StorageEvent.ledgerCommitted(SyncReceipt(committed: LedgerWrite(number: 1)))
 
     private final class Notified: Sendable {
@@ -40,7 +40,7 @@ struct StorageMailboxTests {
         #expect(mailbox.takeCompletions().map(\.ordinal) == [1])
     }
 
-    @Test func removingReplicaDiscardsItsCompletionsAndAwaitedKinds() {
+    @Test func removingReplicaDiscardsItsQueuedCompletionsAndFilter() {
         #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
         mailbox.post(applied(1), fromShard: 0)
         mailbox.discardCompletions(0)
@@ -71,10 +71,11 @@ struct StorageMailboxTests {
         #expect(count == 1)
     }
 
-    @Test func queuedCompletionIsReportedWhenItBecomesAwaited() {
+    @Test func awaitingAnAlreadyQueuedCompletionReportsItImmediately() {
         #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))
         mailbox.post(applied(1), fromShard: 0)
-        #expect(!mailbox.setAwaitedCompletions(AwaitedCompletions(includesLedgerCommits: false, includesAppliedEntries: false), ofShard: 0))
+        #expect(
+            !mailbox.setAwaitedCompletions(CompletionWakeFilter(includesLedgerCommits: false, includesAppliedEntries: false), ofShard: 0))
         #expect(mailbox.setAwaitedCompletions(.all, ofShard: 0))
         #expect(mailbox.takeCompletions().count == 1)
         #expect(!mailbox.setAwaitedCompletions(onlyCommits, ofShard: 0))

@@ -6,8 +6,8 @@ import DecreeShardState
 import Testing
 
 @Suite struct StreamLagTests {
-    @Test(arguments: [(EntryRules.seventh, Int64(3)), (.eighth, 1)])
-    func lagLeavesOutTrimmedEntriesFromLevelEight(rules: EntryRules, lag: Int64) throws {
+    @Test(arguments: [(EntryRules.level7, Int64(3)), (.level8, 1)])
+    func consumerGroupLagExcludesTrimmedEntriesFromFeatureLevelEight(rules: EntryRules, lag: Int64) throws {
         var shard = ShardTable()
         for id in 1...4 { try shard.run(.request("XADD s \(id) f v")) }
         for line in ["XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS s >", "XTRIM s MAXLEN 1"] {
@@ -21,10 +21,10 @@ import Testing
         #expect(outcome == .items([group]))
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>) func lagIsUnknownOrTheNumberOfUnreadEntries(seed: UInt64) throws {
+    @Test(arguments: 1...20 as ClosedRange<UInt64>) func consumerGroupLagIsNullOrEqualsUnreadEntryCount(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var shard = ShardTable()
-        shard.rules = .eighth
+        shard.rules = .level8
         try shard.run(.request("XGROUP CREATE s g 0 MKSTREAM"))
         for id in 1...40 {
             let others = [

@@ -18,7 +18,7 @@ struct TableHashVotesTests {
 
     private static func instant(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
 
-    @Test mutating func quorumsHashIsProposedOnce() {
+    @Test mutating func hashAgreedByQuorumIsProposedOnce() {
         #expect(vote(1, 8, 5) == .init())
         #expect(vote(1, 8, 5) == .init(), "nobody votes twice")
         #expect(vote(2, 8, 5).agreedHashToPropose == TableHash(slot: Slot(8), value: 5))
@@ -42,14 +42,14 @@ struct TableHashVotesTests {
         #expect(vote(3, 16, 9, at: 20) == .init(agreedHashToPropose: TableHash(slot: Slot(16), value: 5), nodesWithWrongHash: [nodes[2]]))
     }
 
-    @Test mutating func tableAndItsCopyDoNotOutvoteADifferingTable() {
+    @Test mutating func tableAndItsSnapshotCopyDoNotFormAHashQuorum() {
         _ = vote(1, 8, 9)
         #expect(vote(3, 8, 9, isCopy: true) == .init(), "a copy says nothing by itself")
         #expect(vote(2, 8, 5).agreedHashToPropose == nil)
         #expect(votes.tick(at: Self.instant(2_000))?.reportedHashes.map(\.hash) == [9, 5, 9])
     }
 
-    @Test mutating func votesOfCopiedTablesCountIfAllHashesMatch() {
+    @Test mutating func hashesOfCopiedTablesCountIfAllReplicasAgree() {
         _ = vote(1, 8, 5)
         _ = vote(2, 8, 5, isCopy: true)
         #expect(vote(3, 8, 5, isCopy: true).agreedHashToPropose == TableHash(slot: Slot(8), value: 5))
@@ -70,12 +70,12 @@ struct TableHashVotesTests {
         #expect(votes.hashDispute == nil && votes.deadline == .distantFuture)
     }
 
-    @Test mutating func nonVotersHashIsIgnored() {
+    @Test mutating func hashFromNonVoterIsIgnored() {
         #expect(vote(1, 8, 1) == .init())
         #expect(vote(9, 8, 1) == .init())
     }
 
-    @Test mutating func votesForOldSlotsAreDropped() {
+    @Test mutating func hashVotesForOldSlotsAreDropped() {
         for slot in 1...UInt64(TableHashVotes.trackedSlotsMax) + 4 { _ = vote(1, slot * 8, 1) }
         #expect(vote(2, 8, 1) == .init(), "too old to be kept")
         #expect(vote(2, 20 * 8, 1).agreedHashToPropose != nil)

@@ -37,7 +37,7 @@ import Testing
         #expect(try !holds(watched, in: shard), "another client's WATCH does not hide the write")
     }
 
-    @Test func watchHoldsAcrossCommandsThatDoNotCreateTheKey() throws {
+    @Test func watchOfAbsentKeySurvivesCommandsThatDoNotCreateIt() throws {
         var shard = try Shard()
         let watched = try watch("k", in: &shard)
         let others: [Mutation] = [
@@ -49,7 +49,7 @@ import Testing
         #expect(try holds(WatchedKey(key: bytes("k"), modifiedSlot: 0), in: shard), "as watched below feature level 3")
     }
 
-    @Test func watchFailsIfTheKeyWasCreatedBeforeItGotAVersion() throws {
+    @Test func watchOfAbsentKeyFailsIfKeyWasCreatedBeforeWatchApplied() throws {
         var shard = try Shard()
         try shard.run(.set("k", "1"))
         let watched = try watch("k", in: &shard)

@@ -11,7 +11,7 @@ final class CountingRows: ReadableRows {
 
     var time: UInt64 { base.time }
     var count: UInt64 { base.count }
-    var others: OtherDatabaseKeyCounts { base.others }
+    var otherDatabaseCounts: OtherDatabaseKeyCounts { base.otherDatabaseCounts }
     var largestID: UInt64 { base.largestID }
     var nextCollectionID: UInt64 { base.nextCollectionID }
     func value(of key: [UInt8]) throws -> [UInt8]? { try base.value(of: key) }

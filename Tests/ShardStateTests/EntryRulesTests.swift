@@ -17,7 +17,7 @@ import Testing
         return try shard.table.apply(bytes: command(mutation, sequence: slot, limit: limit).bytes, slot: slot, stamp: shard.stamp)
     }
 
-    @Test(arguments: EntryRules.allCases) func limitsAreAddedToAnEncodedCommandInPlace(rules: EntryRules) throws {
+    @Test(arguments: EntryRules.allCases) func replyAndWorkLimitsCanBeAddedToAnEncodedCommand(rules: EntryRules) throws {
         let pop = try Mutation.request("LPOP list 5")
         for mutation in [pop, .transaction(Transaction(conditions: [], commands: [.mutation(pop)]))] {
             var proposal = command(mutation).bytes
@@ -36,8 +36,8 @@ import Testing
         var proposal: Bytes = unlimited
         SessionCommand.add(answerBytesMax: 77, workMax: 500, rules: rules, to: &proposal)
         let read = try SessionCommand(bytes: proposal)
-        #expect(proposal.count - unlimited.count == (rules >= .seventh ? 3 : 2))
-        #expect(read.rules == (rules >= .seventh ? rules : .unmarked))
+        #expect(proposal.count - unlimited.count == (rules >= .level7 ? 3 : 2))
+        #expect(read.rules == (rules >= .level7 ? rules : .unmarked))
         #expect(read.workMax == 500)
         #expect(read.bytes == proposal)
     }
@@ -68,7 +68,7 @@ import Testing
     }
 
     /// A replica of release 0.2.0 reads the other database's key, and an entry without a limit has to give the same rows everywhere.
-    @Test func sortReadsAnotherDatabasesKeyOnlyInAnOldFormatEntry() throws {
+    @Test func sortGetCanReadOtherDatabasesOnlyInLegacyLogEntries() throws {
         var shard = try Shard()
         let other = try #require(Database(1)).stored(bytes("a"))
         try shard.run(.write(SetString(key: other, value: bytes("secret"))))

@@ -55,7 +55,7 @@ import Testing
             session: Shard.session, sequence: slot, answeredBelow: slot,
             mutation: .transaction(Transaction(conditions: [], commands: reads)),
             time: Self.expiryTime, answerBytesMax: 1 << 20, workMax: .max, rules: rules)
-        let listed = rules == .eighth || rules == .unrefusable ? [] : [bytes("key")]
+        let listed = rules == .level8 || rules == .approvedLongTransaction ? [] : [bytes("key")]
         let expected = Outcome.transaction([.page(next: 0, keys: listed), .value(listed.first)])
         #expect(try shard.table.apply(bytes: command.bytes, slot: slot, stamp: shard.stamp) == expected)
     }

@@ -12,7 +12,7 @@ import Testing
 
     init() throws { table = try Shard().table }
 
-    @discardableResult private func apply(_ mutation: Mutation, rules: EntryRules = .fifth, limit: UInt32 = 1 << 20) throws -> Outcome {
+    @discardableResult private func apply(_ mutation: Mutation, rules: EntryRules = .level5, limit: UInt32 = 1 << 20) throws -> Outcome {
         let slot = table.appliedUpTo + 1
         let command = SessionCommand(
             session: Shard.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 9, answerBytesMax: limit, workMax: .max,
@@ -68,7 +68,7 @@ import Testing
         #expect(table.rows == before)
     }
 
-    @Test func aTransactionEndsAtItsFifthOversizedAnswer() throws {
+    @Test func transactionFailsOnItsFifthOversizedReply() throws {
         try apply(.request("SADD s a"))
         func transaction(_ count: Int) throws -> Mutation {
             let reads = [Command](repeating: .query(try .request("SRANDMEMBER s -9000000")), count: count)
@@ -76,24 +76,24 @@ import Testing
         }
         #expect(try apply(transaction(4)) != .failed(.answersTooLarge))
         #expect(try apply(transaction(5)) == .failed(.answersTooLarge))
-        #expect(try apply(transaction(5), rules: .fourth) != .failed(.answersTooLarge))
+        #expect(try apply(transaction(5), rules: .level4) != .failed(.answersTooLarge))
     }
 
-    @Test(arguments: [EntryRules.fourth, .fifth]) func consumerNamedWith0xFFBytesIsDestroyedFromLevelFive(rules: EntryRules) throws {
+    @Test(arguments: [EntryRules.level4, .level5]) func xgroupDestroyRemovesConsumerWith0xFFNameFromLevelFive(rules: EntryRules) throws {
         let (group, consumer): (Bytes, Bytes) = ([0xFF], Bytes(repeating: 0xFF, count: 12))
         try apply(.request("XGROUP CREATE x", [group] + words("0 MKSTREAM")))
         try apply(.request("XGROUP CREATECONSUMER x", [group, consumer]))
         #expect(try table.answer(.request("XINFO CONSUMERS x", [group])) != .items([]))
         try apply(.request("XGROUP DESTROY x", [group]), rules: rules)
-        #expect(table.rows.allElements.count == (rules == .fifth ? 0 : 1), "release 0.4.0 leaves the consumer behind")
+        #expect(table.rows.allElements.count == (rules == .level5 ? 0 : 1), "release 0.4.0 leaves the consumer behind")
     }
 
-    @Test func sortIsRefusedIfPartOfItsPatternsRangeHasMoved() throws {
+    @Test func sortIsRefusedIfKeysMatchingItsPatternMayHaveMoved() throws {
         let moved = KeyBounds(lower: bytes("a") + [0xFF, 0xFF, 1], upper: nil)
         guard case .integers(let numbers) = try apply(.transfer(.begin(receiver: 7, moved))) else { throw RequestError("no attempt") }
         try apply(.transfer(.handOver(receiver: 7, attempt: UInt64(numbers[0] ?? 0))))
         #expect(try table.answer(.request("SORT a GET a*")) == .failed(.keysElsewhere))
         #expect(try apply(.request("SORT a GET a* STORE a")) == .failed(.keysElsewhere))
-        #expect(try apply(.request("SORT a GET a* STORE a"), rules: .fourth) == .integer(0))
+        #expect(try apply(.request("SORT a GET a* STORE a"), rules: .level4) == .integer(0))
     }
 }

@@ -19,7 +19,7 @@ import Testing
         ("[\\", "\\", true), ("*[0-9]", "key7", true), ("*[0-9]", "key", false), ("user:*:name", "user:1:2:name", true),
         ("*a*b", "ab a", false),
     ])
-    func aPatternMatchesAsRedisDoes(pattern: String, key: String, isMatch: Bool) {
+    func globMatchingAgreesWithRedis(pattern: String, key: String, isMatch: Bool) {
         #expect(Glob(bytes(pattern)).matches(bytes(key)) == isMatch)
     }
 

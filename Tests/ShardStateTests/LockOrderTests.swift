@@ -121,7 +121,7 @@ private struct PipelinedShard {
         #expect(try shard.table.answer(.count) == .integer(1))
     }
 
-    @Test func noCommandIsCancelledBeforeItsPredecessor() throws {
+    @Test func commandCannotBeCancelledWhileItsPredecessorIsPending() throws {
         var shard = try PipelinedShard()
         try shard.send(.request("INCR k"))
         try shard.send(.request("INCR a"))

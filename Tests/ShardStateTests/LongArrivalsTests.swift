@@ -43,7 +43,7 @@ private struct ShardWithLists {
         #expect(try shard.apply(.request("RPUSH new " + Array(repeating: "x", count: 500).joined(separator: " "))) == .integer(500))
     }
 
-    @Test func aCommandOnManyKeysLooksThemUpInSteps() throws {
+    @Test func commandWithManyKeysIsSplitIntoSteps() throws {
         var shard = try ShardWithLists()
         let outcome = try shard.apply(.request("SUNIONSTORE target ?", (0..<30_000).map { Array("k\($0)".utf8) }))
         withKnownIssue("A command with a million arguments holds up its shard") { #expect(outcome == .failed(.deferred)) }
@@ -70,9 +70,9 @@ private struct ShardWithLists {
     }
 
     /// A replica of release 0.6.0 would not know the record.
-    @Test func entriesOfEarlierLevelsDoNotCountTowardsABurst() throws {
+    @Test func longCommandsAtOldFeatureLevelsDoNotCountTowardABurst() throws {
         var shard = try ShardWithLists()
-        #expect(try shard.apply(.request("LREM long 0 none"), rules: .fifth) == .failed(.deferred))
+        #expect(try shard.apply(.request("LREM long 0 none"), rules: .level5) == .failed(.deferred))
         #expect(shard.table.machine.deferred.checksums.count == 2)
     }
 }

@@ -69,7 +69,7 @@ struct LongStringTests {
     }
 
     @Test(arguments: ["SETBIT k 5 1", "APPEND k x", "SETRANGE k 9 x", "EXPIRE k 9"], [false, true])
-    func smallChangeCostsWholeStringsWorkOnlyAtOldFeatureLevels(line: String, isEarlier: Bool) throws {
+    func smallEditIsChargedForWholeStringOnlyAtOldFeatureLevels(line: String, isEarlier: Bool) throws {
         var base = MemoryRows()
         try base.put(bytes("k"), Bytes(repeating: 0, count: 100 * Work.bytesPerUnit), slot: 1)
         let limit = WorkLimit(1000, chargesWholeStrings: isEarlier)

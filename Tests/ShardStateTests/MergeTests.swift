@@ -92,7 +92,7 @@ import Testing
         try expectCounts(keys: 2, expiring: 1)
     }
 
-    @Test mutating func keyCountFailsUntilOldFormatMergeAttemptIsCleared() throws {
+    @Test mutating func keyCountFailsUntilRowsOfLegacyMergeAttemptAreDeleted() throws {
         let next = try copy("a", "b") + 1
         try high.run(step(.prepare(attempt: next, Self.moved, keepsSizes: true)))
         #expect(try high.table.answer(.count) == .failed(.keysElsewhere))

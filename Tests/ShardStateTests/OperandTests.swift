@@ -140,7 +140,7 @@ import Testing
         if let write = operation as? any WriteOperation { try shard.run(.write(write), at: 1) }
     }
 
-    @Test(arguments: Catalog.variants.indices) func noDecodableOperandsCrashAReplica(variant: Int) throws {
+    @Test(arguments: Catalog.variants.indices) func mutatedOperandsNeverCrashAReplica(variant: Int) throws {
         let (blank, fixture) = (Catalog.variants[variant], try Self.fixture.get())
         var random = SplitMix64(seed: UInt64(variant))
         let requested = fixture.examples.filter { type(of: $0) == type(of: blank) && $0.code.number == blank.code.number }

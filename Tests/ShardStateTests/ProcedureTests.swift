@@ -38,8 +38,8 @@ import Testing
         #expect(try shard.value("count") == "1")
     }
 
-    @Test(arguments: [nil, Procedure.Position.amongProcedures, .amongCommands])
-    func procedureRoundTripsThroughItsEncoding(position: Procedure.Position?) throws {
+    @Test(arguments: [nil, Procedure.PipelineContext.amongProcedures, .amongCommands])
+    func procedureRoundTripsThroughItsEncoding(position: Procedure.PipelineContext?) throws {
         let sources = [Procedure.Source(hash: bytes("hash"), text: bytes("text"))]
         var procedure = Procedure(
             requests: [CopiedArguments(["EVALSHA_RO", "hash", "0"].map(bytes))], sources: sources, keys: [], position: position)
@@ -67,12 +67,12 @@ import Testing
     @Test func relativeTTLsAreAnchoredToAbsoluteTimes() {
         let set = Mutation.write(SetString(key: [1], value: [2], timeToLive: .milliseconds(50)))
         let fixed = Mutation.write(SetString(key: [1], value: [2], timeToLive: .until(1050)))
-        #expect(set.anchored(at: 1000) == fixed)
-        #expect(fixed.anchored(at: 2000) == fixed)
+        #expect(set.withAbsoluteExpiry(at: 1000) == fixed)
+        #expect(fixed.withAbsoluteExpiry(at: 2000) == fixed)
         #expect(
-            Mutation.write(Expire(key: [1], .milliseconds(.max), condition: .ifHasTTL)).anchored(at: 1000)
+            Mutation.write(Expire(key: [1], .milliseconds(.max), condition: .ifHasTTL)).withAbsoluteExpiry(at: 1000)
                 == .write(Expire(key: [1], .until(.max), condition: .ifHasTTL)))
-        #expect(Mutation.getAndExpire(key: [1], .milliseconds(-5)).anchored(at: 1000) == .getAndExpire(key: [1], .until(995)))
+        #expect(Mutation.getAndExpire(key: [1], .milliseconds(-5)).withAbsoluteExpiry(at: 1000) == .getAndExpire(key: [1], .until(995)))
     }
 
     /// The leader replaces a procedure with its effects. If it ever failed to, all replicas would still behave the same.
@@ -85,7 +85,7 @@ import Testing
 }
 
 extension Mutation {
-    fileprivate func anchored(at time: UInt64) -> Mutation? {
-        if case .write(let write) = self { .write(write.operation.anchored(at: time)) } else { nil }
+    fileprivate func withAbsoluteExpiry(at time: UInt64) -> Mutation? {
+        if case .write(let write) = self { .write(write.operation.withAbsoluteExpiry(at: time)) } else { nil }
     }
 }

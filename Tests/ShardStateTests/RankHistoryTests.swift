@@ -51,7 +51,7 @@ import Testing
         var digest: UInt64 = 0
         for _ in 0..<120 {
             let write: any WriteOperation = try #require(try Command(request: Self.request(&random)).operation as? any WriteOperation)
-            digest = Checksum.of(try perform(write.erased, &rows).bytes, seed: digest)
+            digest = Checksum.of(try perform(write.typeErased, &rows).bytes, seed: digest)
             let set: Collection? = try rows.collection(of: Self.key)
             let hash: UInt64 = rows.allElements.reduce(0) { $0 &+ Element.checksum($1.element.subkey, $1.element.value) }
             try #require(hash == set?.hash ?? 0)
@@ -65,12 +65,12 @@ import Testing
         (4, 9_313_006_546_960_576_274, 607_386),
     ]
 
-    @Test(arguments: recorded) func sortedSetHistoryProducesTheRecordedDigest(seed: UInt64, elements: UInt64, _: Int) throws {
+    @Test(arguments: recorded) func sortedSetDigestMatchesGoldenValue(seed: UInt64, elements: UInt64, _: Int) throws {
         #expect(try digest(seed: seed) { try Interpreter().perform($0, slot: 1, on: &$1) } == elements)
     }
 
     /// The work decides whether a transaction takes steps. A pop stages its changes once more, over the limited rows.
-    @Test(arguments: recorded) func sortedSetHistoryCostsTheRecordedWork(seed: UInt64, elements: UInt64, work: Int) throws {
+    @Test(arguments: recorded) func sortedSetWorkUnitsMatchGoldenValues(seed: UInt64, elements: UInt64, work: Int) throws {
         let limit = WorkLimit(.max)
         let found: UInt64 = try digest(seed: seed) { write, rows in
             var limited = StagedRows(over: rows, limit: limit)

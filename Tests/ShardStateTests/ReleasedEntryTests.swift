@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func recordedEntriesCoverEveryReleasedWriteOperation() throws {
+    @Test func goldenLogEntriesCoverEveryReleasedWriteOperation() throws {
         let recorded = try records.compactMap { Command.mutation(try SessionCommand(bytes: $0.entry).mutation).operation?.code }
         for variant in Catalog.variants where variant is any WriteOperation && variant.code.level <= 2 {
             #expect(recorded.contains { $0.number == variant.code.number && $0.isCollection == variant.code.isCollection }, "\(variant)")
@@ -96,12 +96,12 @@ import Testing
 
 @Suite struct OperationSizeTests {
     /// An existential holds three words inline. A larger `SetString` would cost an allocation wherever `AnyWrite.operation` is used.
-    @Test func setStringFitsInlineInAnExistential() { #expect(MemoryLayout<SetString>.size == 24) }
+    @Test func setStringOperationIsSmallEnoughToAvoidHeapAllocation() { #expect(MemoryLayout<SetString>.size == 24) }
 
     @Test(arguments: [SetString(key: [1], value: [2, 3]), SetString(key: [1], condition: .ifEqual([4]))])
-    func erasedSetStringKeepsItsSizeAndKeys(set: SetString) {
-        #expect(set.erased.byteCount == set.byteCount)
-        #expect(set.erased.routedKeys == set.routedKeys)
+    func typeErasedSetStringKeepsItsSizeAndKeys(set: SetString) {
+        #expect(set.typeErased.byteCount == set.byteCount)
+        #expect(set.typeErased.routedKeys == set.routedKeys)
     }
 
     /// The log holds the elements, and not the 12 KiB of registers that they change.

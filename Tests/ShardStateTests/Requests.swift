@@ -34,7 +34,7 @@ extension CommandParser {
         let names = request.prefix(2).map { String(decoding: $0, as: UTF8.self).lowercased() }
         let found = [names.joined(separator: "|"), names[0]].compactMap { name in Catalog.commands.first { $0.description.name == name } }
         let command = try #require(found.first)
-        try #require(command.description.takes(request.count))
+        try #require(command.description.acceptsArgumentCount(request.count))
         let parsed = try CopiedArguments(request).with { (arguments) throws(RequestError) in try parse(command, arguments, in: database) }
         return try #require(parsed.command)
     }

@@ -10,6 +10,6 @@ import Testing
         (1000, "291e9a6c66994949b57ba5e650361e98fc36b1ba"),
     ])
     func hashesMatchReferenceAroundBlockBoundaries(length: Int, hash: String) {
-        #expect(SHA1.hexadecimal([UInt8](repeating: UInt8(ascii: "a"), count: length)) == Array(hash.utf8))
+        #expect(SHA1.hexDigest([UInt8](repeating: UInt8(ascii: "a"), count: length)) == Array(hash.utf8))
     }
 }

@@ -32,7 +32,7 @@ import Testing
         #expect(try scan(try shard(keys: 5), count: 3, "*no") == (3, []))
     }
 
-    @Test func theFirstPageHasAllKeysOfAPrefixIfTheyFit() throws {
+    @Test func prefixScanReturnsAllMatchesInOnePageIfTheyFit() throws {
         let shard = try shard(keys: 30)
         #expect(try scan(shard, count: 2, "key3*") == (0, ["key3", "key30"]))
         #expect(try scan(shard, count: 2, "key3?") == (0, ["key30"]))
@@ -47,7 +47,7 @@ import Testing
         let command = SessionCommand(
             session: Shard.session, sequence: slot, answeredBelow: slot, mutation: .transaction(scan), time: 9, answerBytesMax: 1 << 20,
             workMax: .max, rules: rules)
-        let page: Outcome = rules >= .seventh ? .page(next: 0, keys: ["key3", "key30"].map(bytes)) : .page(next: 2, keys: [])
+        let page: Outcome = rules >= .level7 ? .page(next: 0, keys: ["key3", "key30"].map(bytes)) : .page(next: 2, keys: [])
         #expect(try table.apply(bytes: command.bytes, slot: slot, stamp: 1_000) == .transaction([page]))
     }
 

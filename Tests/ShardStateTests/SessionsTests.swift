@@ -102,7 +102,7 @@ import Testing
 
     @Test func sessionRefusesCommandsAtOutcomeCountLimit() throws {
         var shard = try Shard()
-        let limit = UInt64(Sessions.outcomesMax)
+        let limit = UInt64(Sessions.sequenceDistanceMax)
         for sequence in 1...limit { try shard.send(.increment("n"), sequence: sequence) }
         let applied = try shard.value("n")
         #expect(try shard.send(.increment("n"), sequence: limit + 1) == .failed(.sessionFull))
@@ -156,7 +156,7 @@ import Testing
         return shard
     }
 
-    @Test(arguments: [2, 3] as [UInt16]) func fullShardEvictsOldestSessionOfTheNodeWithTheMost(opener: UInt16) throws {
+    @Test(arguments: [2, 3] as [UInt16]) func sessionLimitEvictsOldestSessionOfNodeWithMostSessions(opener: UInt16) throws {
         var shard = try shardAfterCrashLoop()
         #expect(try openMarked(SessionID(node: opener, random: 5000), in: &shard) == .done)
         #expect(try shard.send(.keepSession(), sequence: 2, session: SessionID(node: 2, random: 1)) == .failed(.noSession))
@@ -164,7 +164,7 @@ import Testing
         #expect(try shard.send(.keepSession(), sequence: 2) == .done)
     }
 
-    @Test func lateCopiesOfAClosedSessionsCommandsApplyNothing() throws {
+    @Test func delayedCommandsOfClosedSessionAreRefused() throws {
         var shard = try shardAfterCrashLoop()
         let closed = SessionID(node: 2, random: 1)
         _ = try openMarked(SessionID(node: 2, random: 5000), in: &shard)
@@ -199,12 +199,12 @@ import Testing
         for sequence in 1...300 as ClosedRange<UInt64> {
             try shard.send(.increment("n"), sequence: sequence, answeredBelow: sequence > 20 ? sequence - 20 : 1)
         }
-        #expect(shard.table.sessions.session(Shard.session)?.kept.width == 21)
+        #expect(shard.table.sessions.session(Shard.session)?.outcomeCache.usedCellCount == 21)
         #expect(try shard.send(.increment("n"), sequence: 290) == .integer(290))
         #expect(try shard.send(.increment("n"), sequence: .max - 1, answeredBelow: .max) == .failed(.alreadyAnswered))
         #expect(try shard.send(.increment("n"), sequence: .max, answeredBelow: .max) == .integer(301))
         #expect(try shard.send(.increment("n"), sequence: .max, answeredBelow: .max) == .integer(301))
-        #expect(shard.table.sessions.session(Shard.session)?.kept.byteCount == Outcome.integer(0).byteCount)
+        #expect(shard.table.sessions.session(Shard.session)?.outcomeCache.byteCount == Outcome.integer(0).byteCount)
     }
 
     /// A new leader may recover the end of a series of commands whose beginning was lost.

@@ -102,7 +102,7 @@ private struct SharingShard {
         #expect(shard.written == writes)
     }
 
-    @Test func manyChangesOfOneLongStringAreNotDeferred() throws {
+    @Test func manySmallEditsOfALongStringRunInOneStep() throws {
         var shard = try SharingShard()
         try shard.apply(.request("SETRANGE k 16000000 x"))
         let writes = try (0..<100).map { Command.mutation(try .request("SETBIT k \($0) 1")) }
@@ -110,7 +110,7 @@ private struct SharingShard {
     }
 
     /// Its node sends the whole entry again, so none of its writes may have happened.
-    @Test func sharedEntryThatCannotBeDeferredChangesNothing() throws {
+    @Test func writeBatchRefusedByFullWaitQueueChangesNothing() throws {
         var shard = try SharingShard()
         try shard.lock("SET k 10")
         let long = Mutation.write(SetString(key: Array("k".utf8), value: Bytes(repeating: 0, count: 16 << 20)))
@@ -182,7 +182,7 @@ private struct SharingShard {
             var written: [UInt64: UInt64] = [:]
             let records = shard.table.machine.deferred.takeChanges(since: &written).map { ($0.id, $0.bytes ?? []) }
             let reopened = try DeferredCommands(records: Dictionary(uniqueKeysWithValues: records))
-            #expect(["h", "a"].map { reopened.use(Array($0.utf8)) } == [true, false])
+            #expect(["h", "a"].map { reopened.isUsing(Array($0.utf8)) } == [true, false])
             try shard.apply(.step(workMax: 200))
         }
         #expect(shard.slot > 6)
@@ -190,7 +190,7 @@ private struct SharingShard {
         #expect(try shard.read("EXISTS h") == .integer(0))
     }
 
-    @Test func watchSeesAKeyThatOneEntrySetsAndDeletes() throws {
+    @Test func watchDetectsSetAndDeleteWithinOneLogEntry() throws {
         var shard = try SharingShard()
         let keys = [Array("k".utf8)]
         let versions = try shard.apply(.watchAbsent(keys: keys))
@@ -199,7 +199,7 @@ private struct SharingShard {
     }
 
     @Test(arguments: ["DEL a b", "SET a 1 GET", "LTRIM l 0 1", "XADD x MAXLEN 1 * f v", "LPOP l", "RENAME a b"])
-    func sharedEntryWithAPotentiallyLongWriteIsRejected(line: String) {
+    func writeBatchWithPotentiallyLongCommandIsRejected(line: String) {
         let command = SessionCommand(session: session, sequence: 1, answeredBelow: 0, mutation: .shared(["INCR a", line]))
         #expect(!SessionCommand.isReadable(command.bytes, atLevel: 6))
     }

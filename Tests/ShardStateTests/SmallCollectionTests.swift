@@ -19,7 +19,7 @@ import Testing
         let command = SessionCommand(
             session: Shard.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: time, answerBytesMax: 1 << 20,
             workMax: .max,
-            rules: isAtLeastLevel4 ? .fourth : .unmarked)
+            rules: isAtLeastLevel4 ? .level4 : .unmarked)
         return try table.apply(bytes: command.bytes, slot: slot, stamp: 1_000)
     }
 
@@ -99,7 +99,7 @@ import Testing
         #expect(try row("k").order == nil)
     }
 
-    @Test func longValueKeepsTheOrderButMakesScansPaged() throws {
+    @Test func hashWithLongValueKeepsFieldOrderButIsScannedInPages() throws {
         try set(names)
         try run("HSET h n7", [String(repeating: "x", count: 65)])
         #expect(try read("HKEYS h") == names)
@@ -123,7 +123,7 @@ import Testing
         #expect(try logged("HSCAN h 0 NOVALUES") == byHash(names + ["new"]))
     }
 
-    @Test(arguments: [false, true]) func shardKeepsACoordinatorsElementOrderOnlyFromLevelFour(takesOrder: Bool) throws {
+    @Test(arguments: [false, true]) func crossShardWriteKeepsFieldOrderOnlyFromFeatureLevelFour(takesOrder: Bool) throws {
         try set(names)
         let writes = try PutRow.all(for: bytes("h"), in: StagedRows(over: table.rows), formerID: nil, events: [])
         isAtLeastLevel4 = takesOrder
@@ -133,9 +133,9 @@ import Testing
 
     @Test(arguments: [3, 200]) func crossShardReadSendsElementOrderSeparatelyForOldReleases(count: Int) throws {
         try set((0..<count).map { "f\($0)" })
-        var part = PartRead()
+        var part = ParticipantRead()
         (part.keys, part.wantsRows) = ([bytes("h")], true)
-        let (answer, hash) = (try #require(PartAnswer(try table.answer(.part(part)), to: part)), try row("h"))
+        let (answer, hash) = (try #require(ParticipantAnswer(try table.answer(.part(part)), to: part)), try row("h"))
         #expect(answer.rows[0].row == .items([.value(hash.summary.bytes), .integer(1), .integer(0)]))
         #expect(hash.order != nil && answer.order(at: 0) == hash.order && hash.summary.order == nil)
     }

@@ -9,17 +9,17 @@ import Testing
         let members = (0..<1_000).map { Array("\($0)".utf8) }
         var rows = MemoryRows()
         let add = try Command(request: words("ZADD ranking") + members.flatMap { [$0, $0] }).operation
-        _ = try machine.perform(try #require(add as? any WriteOperation).erased, slot: 1, on: &rows)
+        _ = try machine.perform(try #require(add as? any WriteOperation).typeErased, slot: 1, on: &rows)
         let counting = CountingRows(rows)
         var staged = StagedRows(over: counting)
         let removal = try #require(try Command(request: words("ZREM ranking") + members.prefix(900)).operation as? any WriteOperation)
-        #expect(try machine.perform(removal.erased, slot: 2, on: &staged) == .integer(900))
+        #expect(try machine.perform(removal.typeErased, slot: 2, on: &staged) == .integer(900))
         #expect(counting.readCount < 20 * 900)
     }
 
     @discardableResult private func run(_ line: String, _ rest: [Bytes] = [], on rows: inout some Rows) throws -> Outcome {
         let write = try #require(try Command(request: words(line) + rest).operation as? any WriteOperation)
-        return try Interpreter().perform(write.erased, slot: 1, on: &rows)
+        return try Interpreter().perform(write.typeErased, slot: 1, on: &rows)
     }
 
     private func queue(of count: Int) throws -> MemoryRows {
@@ -52,7 +52,7 @@ import Testing
     }
 
     /// The work decides where a step ends, so replicas of all releases have to count the same.
-    @Test func nestedStagedRowsChargeWorkForSkippingRemovedMembers() throws {
+    @Test func skippingRemovedMembersCostsTheSameWorkInEveryRelease() throws {
         let limit = WorkLimit(.max)
         var staged = StagedRows(over: StagedRows(over: try queue(of: 200), limit: limit))
         for _ in 0..<100 { try run("ZPOPMIN z", on: &staged) }

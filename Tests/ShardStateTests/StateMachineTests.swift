@@ -59,7 +59,7 @@ import Testing
         #expect(try shard.table.answer(.read(GetStrings(keys: ["a", "c", "b"].map(bytes)))) == .values([bytes("3"), nil, bytes("2")]))
     }
 
-    @Test func deleteCountsWhatItRemoves() throws {
+    @Test func deleteReturnsNumberOfKeysRemoved() throws {
         var shard = try Shard()
         try shard.run(.set("a", "1"))
         try shard.run(.set("b", "2"))

@@ -4,9 +4,9 @@ import DecreeRows
 protocol StringRows: Rows {}
 
 extension StringRows {
-    var others: OtherDatabaseKeyCounts { OtherDatabaseKeyCounts() }
+    var otherDatabaseCounts: OtherDatabaseKeyCounts { OtherDatabaseKeyCounts() }
     mutating func clearTime() {}
-    mutating func hide(_ flushed: FlushedRows) {}
+    mutating func hideFlushedRows(_ flushed: FlushedRows) {}
     mutating func reserveCollectionID() -> UInt64 { nextCollectionID }
     func collection(of key: [UInt8]) -> Collection? { nil }
     func element(at place: [UInt8], of collection: UInt64) -> [UInt8]? { nil }
@@ -15,6 +15,6 @@ extension StringRows {
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) {}
     mutating func putElement(_ value: [UInt8], at place: [UInt8], of collection: UInt64) {}
     mutating func removeElement(at place: [UInt8], of collection: UInt64) {}
-    mutating func release(_ key: [UInt8]) {}
+    mutating func removeKeepingElements(_ key: [UInt8]) {}
     mutating func removeElements(of collection: Collection) {}
 }

@@ -85,7 +85,7 @@ private struct UnexpectedOutcome: Error {}
     }
 
     /// A split would delete its rows.
-    @Test mutating func nonEmptyShardIgnoresAClaimToAwaitKeys() throws {
+    @Test mutating func nonEmptyShardCannotBecomeASplitTarget() throws {
         try source.run(.transfer(.claim(Self.moved, isAwaited: true)))
         #expect(try source.run(.transfer(.prepare(attempt: 9, Self.moved))) == .failed(.shardNotEmpty))
     }
@@ -118,7 +118,7 @@ private struct UnexpectedOutcome: Error {}
     }
 
     /// The leader may crash after it has opened the other shard, before anybody else knows.
-    @Test mutating func newAttemptDoesNotResetAShardThatAlreadyOpened() throws {
+    @Test mutating func retriedTransferDoesNotResetTargetThatAlreadyServes() throws {
         let first = try begin()
         try target.run(.transfer(.prepare(attempt: first, Self.moved)))
         _ = try copy("m1", "m2", attempt: first)
@@ -187,7 +187,7 @@ private struct UnexpectedOutcome: Error {}
         try target.run(open)
         guard case .values(let answer) = try target.table.answer(.transfers) else { throw UnexpectedOutcome() }
         #expect(try KeyTransfer(bytes: Array(answer)[0] ?? []).copy.sizes.isEmpty, "release 0.7.0 has to be able to read it")
-        let sizes = try #require(KeyTransfers(answer: Array(answer)).incoming?.copy.sizes)
+        let sizes = try #require(KeyTransfers(answer: Array(answer)).initialTransfer?.copy.sizes)
         try #require(try source.run(.transfer(.remove(receiver: Self.receiver, after: 0, sizes: sizes))) == .integer(500))
     }
 
@@ -205,7 +205,7 @@ private struct UnexpectedOutcome: Error {}
         #expect(try source.table.answer(.count) == .integer(2))
     }
 
-    @Test mutating func countingDoesNotScanOtherDatabases() throws {
+    @Test mutating func keyCountDoesNotScanOtherDatabases() throws {
         source = try Shard()
         let other = try #require(Database(1))
         for number in 1...1000 { try source.run(.write(SetString(key: other.stored(bytes("a\(number)")), value: []))) }
@@ -225,7 +225,7 @@ private struct UnexpectedOutcome: Error {}
         #expect(try source.table.answer(.count) == .integer(1))
     }
 
-    @Test mutating func sourceScanListsMovedKeysUntilTheReceiverOpens() throws {
+    @Test mutating func sourceShardListsMovedKeysUntilTargetServesThem() throws {
         let attempt = try begin()
         try target.run(.transfer(.prepare(attempt: attempt, Self.moved)))
         _ = try copy("m1", "m2", attempt: attempt)

@@ -19,7 +19,7 @@ private struct Participant {
         sequence += 1
         let command = SessionCommand(
             session: SessionID(node: 1, random: 1), sequence: sequence, answeredBelow: 0,
-            isOrdered: rules >= .seventh && mutation.isFromClient, mutation: mutation, time: time,
+            isOrdered: rules >= .level7 && mutation.isFromClient, mutation: mutation, time: time,
             answerBytesMax: 1 << 20, workMax: workMax, rules: rules)
         #expect(try SessionCommand(bytes: command.bytes).mutation == mutation)
         var (late, refused) = (late, refusedSlots)
@@ -73,19 +73,19 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         return shard
     }
 
-    @Test(arguments: [2000, 4000], [EntryRules.fifth, .seventh]) func unsplittablePrepareHasAWorkLimitFromLevelSeven(
+    @Test(arguments: [2000, 4000], [EntryRules.level5, .level7]) func prepareThatCannotRunInStepsHasWorkLimitFromFeatureLevelSeven(
         count: Int, rules: EntryRules
     )
         throws
     {
         var shard = try shardWithList(of: count, rules: rules)
-        let isRefused = count > 3200 && rules == .seventh
+        let isRefused = count > 3200 && rules == .level7
         #expect(try (shard.prepare(1, "SET k 1", "LPOS list none") == .refused(.failed(.tooMuchWork))) == isRefused)
         #expect(try shard.send("GET k") == (isRefused ? .value(nil) : .failed(.locked)))
     }
 
     @Test(arguments: [2000, 4000]) func deferredLongTransactionHasAWorkLimit(count: Int) throws {
-        var shard = try shardWithList(of: count, rules: .seventh)
+        var shard = try shardWithList(of: count, rules: .level7)
         try shard.prepare(1, "SET k 1")
         let long = Transaction(conditions: [], commands: try ["INCR k", "LPOS list none"].map(command))
         #expect(try shard.apply(.transaction(long)) == .failed(.deferred))
@@ -95,7 +95,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(try shard.send("GET k") == value(count > 3200 ? "1" : "2"))
     }
 
-    @Test func cancelRefusesOnlyCommandsThatWaitForLocks() throws {
+    @Test func cancelAffectsOnlyCommandsWaitingForLocks() throws {
         var shard = try Participant()
         try shard.prepare(1, "SET k 1")
         try shard.send("APPEND k a")
@@ -173,7 +173,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(try shard.prepare(2, "SET x 2") == .refused(.failed(.keysElsewhere)))
     }
 
-    @Test func aHandOverRefusesOnlyTheRequestsThatAreQueuedForItsKeys() throws {
+    @Test func handoverRefusesOnlyQueuedRequestsForTheMovedKeys() throws {
         var shard = try Participant()
         try shard.apply(.transfer(.begin(receiver: 2, KeyBounds(lower: Array("m".utf8), upper: nil))))
         try shard.prepare(1, "SET hot 1")
@@ -191,7 +191,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late.last.map(Vote.init) == .prepared(slot: 10, outcomes: [value("1")]))
     }
 
-    @Test func queuedPreparesStayWhileALongCommandBlocksHandover() throws {
+    @Test func blockedHandoverDoesNotRefuseQueuedPrepares() throws {
         var shard = try Participant()
         try shard.apply(.transfer(.begin(receiver: 2, KeyBounds(lower: Array("m".utf8), upper: nil))))
         try shard.send("MSET u 1 v 1 w 1 x 1 y 1 z 1")
@@ -212,23 +212,23 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late == [.transaction([.integer(6)])])
     }
 
-    @Test func keyCreatedAndDeletedSinceEarlierReadHasUnknownVersion() throws {
-        var (shard, read) = (try Participant(), PartRead())
+    @Test func readDetectsKeyCreatedAndDeletedSincePreviousRead() throws {
+        var (shard, read) = (try Participant(), ParticipantRead())
         read.keys = [Array("k".utf8)]
-        read.since = PartAnswer(try shard.table.answer(.part(read)), to: read)?.moment
-        #expect(PartAnswer(try shard.table.answer(.part(read)), to: read)?.stamps == [0])
+        read.since = ParticipantAnswer(try shard.table.answer(.part(read)), to: read)?.readPoint
+        #expect(ParticipantAnswer(try shard.table.answer(.part(read)), to: read)?.stamps == [0])
         try shard.send("SET k 1")
         try shard.send("DEL k")
-        #expect(PartAnswer(try shard.table.answer(try Query(bytes: Query.part(read).bytes)), to: read)?.stamps == [nil])
+        #expect(ParticipantAnswer(try shard.table.answer(try Query(bytes: Query.part(read).bytes)), to: read)?.stamps == [nil])
     }
 
     @Test(arguments: [(1, 9, 5, true), (1, 3, 3, false), (50_000, 9, 2, false)])
     func elementPageEndsAtItsCountOrByteLimit(length: Int, countMax: Int, count: Int, isWhole: Bool) throws {
-        var (shard, read) = (try Participant(), PartRead())
+        var (shard, read) = (try Participant(), ParticipantRead())
         for _ in 0..<5 { try shard.send("RPUSH k " + String(repeating: "x", count: length)) }
         let list = try #require(try shard.table.rows.collection(of: Array("k".utf8)))
         read.pages = [ElementPage(collection: list.id, range: .all, countMax: countMax)]
-        let answer = try #require(PartAnswer(try shard.table.answer(try Query(bytes: Query.part(read).bytes)), to: read))
+        let answer = try #require(ParticipantAnswer(try shard.table.answer(try Query(bytes: Query.part(read).bytes)), to: read))
         let page = try #require(ElementPage.parts(of: answer.pages[0]))
         let first = try shard.table.answer(.elements(of: list.id, .all, limit: count))
         #expect(page.values == first && page.isWhole == isWhole)

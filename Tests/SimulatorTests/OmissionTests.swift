@@ -28,7 +28,7 @@ struct OmissionTests {
         #expect(strikes(options) == all.filter { $0.value != fault })
     }
 
-    @Test func omittingAllCommandsLeavesOnlyFinalLivenessRequests() {
+    @Test func simulationWithAllCommandsOmittedRunsOnlyFinalLivenessCheck() {
         var options = SimulationOptions(seed: 19, profile: .lan, nodeCount: 3, shardCount: 1)
         let all = simulate(options).statistics
         options.omissions.commands = SimulationOmissions.commandNames

@@ -18,7 +18,7 @@ import Testing
             #expect(isReading)
             for _ in 0..<2 { channel.pipeline.fireErrorCaught(IOError(errnoCode: EMFILE, reason: "accept")) }
             #expect(!isReading)
-            channel.embeddedEventLoop.advanceTime(by: AcceptPause.time)
+            channel.embeddedEventLoop.advanceTime(by: AcceptPause.pauseDuration)
         }
         #expect(isReading)
         #expect(lines == ["a connection can't be accepted: Too many open files; it is tried again"])

@@ -11,7 +11,7 @@ import Testing
     private func listen(_ host: String, _ port: Int) async throws -> [any Channel] {
         try await eventLoop.flatSubmit { [eventLoop] in
             let bootstrap = ServerBootstrap(group: eventLoop).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            return Listening.start(bootstrap, at: Address(host: host, port: port), eventLoop: eventLoop)
+            return SocketListeners.start(bootstrap, at: Address(host: host, port: port), eventLoop: eventLoop)
         }.get()
     }
 
@@ -25,7 +25,7 @@ import Testing
 
     @Test func errorExplainsThatAnAddressIsNotLocal() async throws {
         let error = await #expect(throws: IOError.self) { try await listen("203.0.113.5", 7001) }
-        #expect(error.map { Listening.reason($0) }?.contains("this machine does not have that address") == true)
+        #expect(error.map { SocketListeners.reason($0) }?.contains("this machine does not have that address") == true)
     }
 
     @Test func listenFailsIfThePortIsInUseOnOneOfANamesAddresses() async throws {

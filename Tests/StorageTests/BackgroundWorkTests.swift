@@ -29,7 +29,7 @@ import Testing
     }
 
     /// Otherwise keys that expire together would stop the shard for as long as it took to write them.
-    @Test func expirySearchIsLimitedToOneEntryWithoutABacklog() throws {
+    @Test func expirySearchReturnsOneLogEntryOfKeysUnlessBacklogged() throws {
         let table = try DrivenTable()
         table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
         table.write("MSETEX 400 \(pairs(400, "k")) PX 5")
@@ -38,7 +38,7 @@ import Testing
     }
 
     /// Each report of the key becomes an entry, and all of them enter the log ahead of the clients' writes.
-    @Test func repeatedlySkippedExpiredKeyIsRememberedOnce() throws {
+    @Test func repeatedlySkippedExpiredKeyIsQueuedOnlyOnce() throws {
         let table = try DrivenTable()
         table.replica.table.findExpiredKeys(at: table.time, includingReported: true)
         table.write("HSET h \(pairs(100, "f"))")
@@ -108,7 +108,7 @@ import Testing
     }
 
     /// The first node would write after 50 commands each time.
-    @Test func sustainedLoadGetsOneShorterBatchToStaggerNodes() throws {
+    @Test func oneBatchIsShortenedToStaggerFlushesAcrossNodes() throws {
         var replicas = Replicas(owner: Replicas.owner(node: "dc3", id: 3))
         replicas.limits.entriesPerBatchMax = 50
         let replica = try replicas.open()
@@ -124,7 +124,7 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [(1, 50), (2, 42), (3, 34)]) func firstBatchOfASteadyLoadIsStaggeredAcrossNodes(node: UInt16, intervals: UInt64)
+    @Test(arguments: [(1, 50), (2, 42), (3, 34)]) func nodesStaggerTheirFirstTableFlushUnderSteadyLoad(node: UInt16, intervals: UInt64)
         throws
     {
         let replicas = Replicas(owner: Replicas.owner(node: "dc\(node)", id: node))
@@ -140,7 +140,7 @@ import Testing
     }
 
     @Test(arguments: [(4 << 20, 3000, 100), (4 << 20, 1, 50), (1 << 20, 3000, 50)])
-    func aFullBatchOfALargeTableGetsItsOwnCheckpoint(tableBytes: Int, valueBytes: Int, durable: UInt64) throws {
+    func largeTableIsCheckpointedAfterEachFullBatch(tableBytes: Int, valueBytes: Int, durable: UInt64) throws {
         var replicas = Replicas()
         replicas.limits.entriesPerBatchMax = 50
         replicas.limits.tableFramesPerCheckpoint = 160
@@ -152,7 +152,7 @@ import Testing
         replica.close()
     }
 
-    @Test func deferredSharedEntryRecordsItsFailedWrites() throws {
+    @Test func deferredWriteBatchRecordsWhichWritesFailed() throws {
         let table = try DrivenTable()
         table.write("SET owner first")
         table.workMax = 50
@@ -204,7 +204,7 @@ import Testing
     @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func freeMemoryIsReleasedWhenIdleOrAfterTenMinutes(
         busySeconds: Int, waitedSeconds: Int
     ) {
-        var lull: IdleWait? = IdleWait(cpuTime: .zero)
+        var lull: WaitForIdleCPU? = WaitForIdleCPU(cpuTime: .zero)
         var seconds = 0
         while let remainingWait = lull {
             seconds += 1

@@ -54,7 +54,7 @@ import Testing
 
     @Test func aReaderIgnoresAViewThatItCannotParse() throws {
         _ = try shell(replicas.tablePath(), Self.addNewerView)
-        try StoredTable(path: replicas.tablePath()).checkRows()
+        try StoredTable(path: replicas.tablePath()).verifyAllRows()
         let copy = BackupTable(path: replicas.directory.path + "/copy.sqlite", environment: .onRealFileSystem())
         try copy.copy(from: replicas.tablePath())
         try copy.verifyIntegrity()

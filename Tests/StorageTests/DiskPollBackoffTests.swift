@@ -5,7 +5,7 @@ import Testing
     /// Returns for each admitted poll whether it counted as progress. A nil in `pages` stands for a page that has arrived.
     private func progress(_ pages: [Int64?]) -> [Bool] {
         var backoff = DiskPollBackoff()
-        return pages.compactMap { backoff.admitPoll(forPageAt: $0) ? backoff.isFirstPollForPage : nil }
+        return pages.compactMap { backoff.tryCountPoll(forPageAt: $0) ? backoff.isFirstPollForPage : nil }
     }
 
     /// The table looks at its other loads only after progress. Without it they would wait until the polls run out.

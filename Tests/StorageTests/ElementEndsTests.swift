@@ -12,7 +12,7 @@ import Testing
         for number in 0..<100 {
             guard let part = ends.countRemovalTowardRefresh(place(number), of: 7) else { continue }
             looks += 1
-            ends.setBounds((place(number + 1), place(200)), in: part)
+            ends.setSubkeyBounds((place(number + 1), place(200)), in: part)
         }
         #expect(looks == 100 / SubkeyBoundsCache.removalsPerBoundsRefresh)
         #expect(ends.narrowedToBounds(all, of: 7) == ElementRange(from: place(96), to: place(200) + [0]))

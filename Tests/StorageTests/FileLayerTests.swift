@@ -92,11 +92,11 @@ import Testing
         let start = ContinuousClock.now
         var pace = WritePacer(at: start)
         #expect(pace.sleepDuration(after: .milliseconds(1), at: start) == .milliseconds(3))
-        #expect(pace.sleepDuration(after: .milliseconds(200), at: start) == WritePacer.sleepMax)
+        #expect(pace.sleepDuration(after: .milliseconds(200), at: start) == WritePacer.singleSleepMax)
         // On a slow disk, the writer uses up its pause budget for this window, and continues without pauses.
         let rests = (0..<100).map { _ in pace.sleepDuration(after: .seconds(1), at: start + .seconds(4)) }
         #expect(rests.reduce(.milliseconds(13), +) == WritePacer.sleepPerWindowMax)
         #expect(rests.last == .zero)
-        #expect(pace.sleepDuration(after: .seconds(1), at: start + WritePacer.window) == WritePacer.sleepMax)
+        #expect(pace.sleepDuration(after: .seconds(1), at: start + WritePacer.budgetPeriod) == WritePacer.singleSleepMax)
     }
 }

@@ -3,7 +3,7 @@ import DecreeStorage
 import Testing
 
 @Suite struct FlushNoticesTests {
-    @Test func flushLogLinesAreLimitedToThreeInTenMinutes() {
+    @Test func flushCommandsAreLoggedAtMostThreeTimesInTenMinutes() {
         var notices = FlushNoticeLimiter()
         let lines = (1...1000).compactMap { notices.record(in: "s", at: Slot($0), unixMilliseconds: $0 * 100) }
         #expect(lines.map { $0.firstMatch(of: /--before \S+\d/)?.output } == ["--before s:1", "--before s:2", "--before s:3"])

@@ -45,7 +45,7 @@ import Testing
         try #require(!isTableOpen)
     }
 
-    @Test func aClosedTableIsDurableAndOpensAgain() throws {
+    @Test func idleTableIsDurableWhenClosedAndReopensOnWrite() throws {
         #expect(recorder.seen.durableUpTo.last == Slot(3))
         for _ in 0..<6 { replicas.executor.runDelayed() }
         try rest()

@@ -128,7 +128,7 @@ import Testing
         #expect(recorder.seen.answers.count == 6 && recorder.lastAnswer == .value(bytes("new")))
     }
 
-    @Test func readsGetAsMuchTimeAsTheEntriesThatOvertookThem() throws {
+    @Test func readsGetEqualTimeAfterBeingOvertakenByWrites() throws {
         let table = try open(requests: Self.collections) { $0.elementsReadBeforeYield = 1000 }
         table.read(Array(repeating: .request("ZRANGE ranking 0 -1"), count: 40))
         table.apply([entry(104, .request("RPUSH list" + String(repeating: " x", count: 600)))])
@@ -252,7 +252,7 @@ import Testing
         #expect(try holders() == 1)
     }
 
-    @Test(arguments: [true, false]) func tablesThatAreInUseShareTheCache(otherCloses: Bool) throws {
+    @Test(arguments: [true, false]) func cacheBudgetIsSharedOnlyAmongActiveTables(otherCloses: Bool) throws {
         let (budget, neighbour) = (CacheBudget(byteCount: 4 * 11_000), Self())
         let (table, other) = (try open(budget: budget), try neighbour.open(budget: budget))
         #expect(holdsAll(table))

@@ -16,7 +16,7 @@ import Testing
     init() throws {
         table = try DrivenTable()
         small = try #require(Database(1))
-        table.rules = .seventh
+        table.rules = .level7
         for first in stride(from: 0, to: Self.bystanderCount, by: 500) {
             table.write("MSET " + (first..<first + 500).map { "\($0) v" }.joined(separator: " "))
         }
@@ -61,10 +61,10 @@ import Testing
         #expect(drawn == Set(["job:1", "job:3", "job:4"].map { .value(bytes($0)) }))
     }
 
-    @Test(arguments: [EntryRules.fifth, .seventh]) func flushOfSmallDatabaseIsImmediateFromLevelSeven(rules: EntryRules) {
+    @Test(arguments: [EntryRules.level5, .level7]) func flushOfSmallDatabaseIsImmediateFromLevelSeven(rules: EntryRules) {
         table.rules = rules
         table.workMax = 100
-        #expect((table.write("FLUSHDB", in: small) == .done) == (rules == .seventh))
+        #expect((table.write("FLUSHDB", in: small) == .done) == (rules == .level7))
         for _ in 0..<Self.bystanderCount / 50 { table.step() }
         #expect(table.read(.scan(after: 0, count: 10, pattern: nil, in: small)) == .page(next: 0, keys: []))
         #expect(table.read(.count) == .integer(Int64(Self.bystanderCount) + 3))

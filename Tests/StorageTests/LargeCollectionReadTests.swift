@@ -16,7 +16,7 @@ import Testing
 
     private func expectViewToAgree(with table: DrivenTable) {
         for read in Self.reads {
-            table.replica.table.readOnView(.request(read), at: ReadTime(groupClockMilliseconds: table.time))
+            table.replica.table.readOnSeparateThread(.request(read), at: ReadTime(groupClockMilliseconds: table.time))
             let answer = table.read(read)
             #expect(table.recorder.seen.longAnswers.last == answer, "\(read)")
             #expect(answer?.byteCount ?? 0 > 50)
@@ -41,7 +41,7 @@ import Testing
     }
 
     /// All elements are damaged, so any attempt to read one would fail the table.
-    @Test(arguments: ["HGETALL hash", "ZRANGE ranks 0 -1"]) func wholeReadOfLargeCollectionSkipsTableThread(read: String) throws {
+    @Test(arguments: ["HGETALL hash", "ZRANGE ranks 0 -1"]) func fullReadOfLargeCollectionMovesOffTheTableThread(read: String) throws {
         let table = try DrivenTable()
         for first in stride(from: 0, to: 17_000, by: 1000) {
             let numbers = first..<first + 1000
@@ -52,7 +52,7 @@ import Testing
             try blessPages(of: $0)
         }
         #expect(table.read(read) == .failed(.takesLong) && table.recorder.seen.failures.isEmpty)
-        table.replica.table.readOnView(.request(read), at: ReadTime(groupClockMilliseconds: table.time))
+        table.replica.table.readOnSeparateThread(.request(read), at: ReadTime(groupClockMilliseconds: table.time))
         #expect(table.recorder.seen.longAnswers.isEmpty, "the view verifies each element")
     }
 }

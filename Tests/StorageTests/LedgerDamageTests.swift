@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test(arguments: ["UPDATE log_rows SET payload = x'00' WHERE slot = 4", "DELETE FROM log_rows WHERE slot = 4"])
-    func damagedChosenRowIsCompactedIfTheTableHasIt(damage: String) throws {
+    func damagedLogRowIsCompactedAwayIfAlreadyDurableInTable(damage: String) throws {
         let replica = try filled()
         replica.ledger.compact(upTo: .none, durableUpTo: Slot(8))
         _ = try shell(replicas.ledgerPath, damage)
@@ -45,7 +45,7 @@ import Testing
         #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to FROM acceptor") == "4")
     }
 
-    @Test func damagedChosenRowIsKeptUntilTheTableIsDurable() throws {
+    @Test func damagedLogRowIsNotCompactedUntilDurableInTable() throws {
         let replica = try filled()
         _ = try shell(replicas.ledgerPath, "UPDATE log_rows SET payload = x'00' WHERE slot = 4")
         #expect(read(replica, 2, 8) == [2, 3])
@@ -131,7 +131,7 @@ import Testing
         try replicas.open(recorder).close()
     }
 
-    @Test func deletedWALIsSavedBeforeTheProcessEnds() throws {
+    @Test func ledgerSavesItsDataAndFailsIfItsWALIsDeleted() throws {
         let replica = try filled()
         try FileManager.default.removeItem(atPath: replicas.ledgerPath + "-wal")
         replica.ledger.commit(LedgerWrite(number: 2, entries: [set(11, "a", "b")]))

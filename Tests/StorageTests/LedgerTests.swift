@@ -65,7 +65,7 @@ import Testing
         #expect(replica.ledger.commitCount == before + 2)
     }
 
-    @Test func catchUpReadsWithoutGapsAndWithinTheLimit() throws {
+    @Test func logReadStopsAtAGapOrTheByteLimit() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         let entries = log(through: 20)

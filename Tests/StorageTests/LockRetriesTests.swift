@@ -6,7 +6,7 @@ import Testing
     private func grantedCount(wastingEvery period: Int) -> Int {
         var retries = LockRetryBudget()
         return (0..<100_000).count { read in
-            let granted = retries.grantRetries()
+            let granted = retries.grantRetriesForRead()
             if read.isMultiple(of: period) { retries.chargeFailedRetries(granted) }
             return granted == LockRetryBudget.retriesPerReadMax
         }
@@ -14,5 +14,5 @@ import Testing
 
     @Test func rareColdReadsDoNotExhaustTheRetryBudget() { #expect(grantedCount(wastingEvery: 200) == 100_000) }
 
-    @Test func aFloodOfColdReadsWastesAboutOneRetryEach() { #expect((500...600).contains(grantedCount(wastingEvery: 1))) }
+    @Test func frequentColdReadsGetAboutOneLockRetryEach() { #expect((500...600).contains(grantedCount(wastingEvery: 1))) }
 }

@@ -20,7 +20,7 @@ import Testing
     }
 
     /// In a layered file system, a file's device number may differ from the one in the lock table.
-    @Test func locksAreMatchedByInodeIfNoLockHasTheDevice() {
+    @Test func lockLookupFallsBackToInodeIfDeviceNumberDiffers() {
         let table = "1: POSIX  ADVISORY  READ 4711 00:30:77 123 123\n"
         #expect(ProcLocksParser.lockHolderProcessIDs(of: FileIdentity(device: 5, inode: 77), inProcLocks: table, excluding: 1) == [4711])
         #expect(ProcLocksParser.lockHolderProcessIDs(of: FileIdentity(device: 5, inode: 78), inProcLocks: table, excluding: 1) == [])

@@ -52,11 +52,11 @@ import Testing
         try writer.execute("UPDATE rows SET version = 2")
         let formerCommit = try fileContents(path + "-shm")
         try writer.execute("UPDATE rows SET version = 3")
-        writer.releaseCache()
+        writer.releasePageCache()
         try editFile(path + "-shm") { damage.apply(to: &$0, older: (formerCommit, formerLog)) }
     }
 
-    private func verdict() throws -> LogIndexVerdict { try Connection(path: path, access: .readOnly, busyTimeout: 0).auditLogIndex() }
+    private func verdict() throws -> WALIndexVerdict { try Connection(path: path, access: .readOnly, busyTimeout: 0).auditWALIndex() }
 
     @Test(arguments: Damage.allCases, [true, false]) func damagedWALIndexCausesNoStaleReadOrLostCommit(damage: Damage, readsFirst: Bool)
         throws
@@ -81,7 +81,7 @@ import Testing
         #expect(try holder.text("PRAGMA integrity_check") == "ok")
     }
 
-    @Test func anotherProgramsCheckpointThroughADamagedIndexLosesNothing() throws {
+    @Test func externalCheckpointWithDamagedWALIndexLosesNoData() throws {
         let other = try Connection(path: path, access: .readWrite, busyTimeout: 0)
         do {
             let writer = try connect()
@@ -102,7 +102,7 @@ import Testing
         // With some kinds of damage, the shell can't read the schema.
         _ = try? shell(path, "PRAGMA wal_checkpoint(PASSIVE); PRAGMA wal_checkpoint(TRUNCATE)")
         #expect(try [path, path + "-wal"].map(fileContents) == before)
-        try writer.rebuildLogIndexIfDamaged()
+        try writer.rebuildWALIndexIfDamaged()
         #expect(try shell(path, Self.versions).hasPrefix("3 in 40"))
     }
 
@@ -119,7 +119,7 @@ import Testing
         #expect(try other.checkpoint(.truncate).isComplete)
     }
 
-    @Test func writerCanCheckpointAfterReadersOfManyCommits() throws {
+    @Test func writerCanCheckpointAfterManyOverlappingReadersFinish() throws {
         let writer = try connect()
         try fill(writer)
         func read(from version: Int) throws {
@@ -139,8 +139,8 @@ import Testing
         let writer = try connect()
         try fill(writer)
         try update(writer, causing: damage)
-        #expect(try verdict() == (damage == .olderCopy ? .lacksCommit : .damaged))
-        try writer.rebuildLogIndexIfDamaged()
+        #expect(try verdict() == (damage == .olderCopy ? .lacksLastCommit : .damaged))
+        try writer.rebuildWALIndexIfDamaged()
         #expect(try verdict() == .intact)
         #expect(try writer.checkpoint(.truncate).isComplete)
         #expect(try writer.text(Self.versions) == "3 in 40")
@@ -159,11 +159,11 @@ import Testing
         #expect(try verdict() == .intact)
         guard !writer.isInTransaction else { return }
         let index = try fileContents(path + "-shm")
-        try writer.rebuildLogIndexIfDamaged()
+        try writer.rebuildWALIndexIfDamaged()
         #expect(try fileContents(path + "-shm") == index)
     }
 
-    @Test func writerCommitsNothingIfTheIndexLostItsSpilledFrames() throws {
+    @Test func commitFailsIfWALIndexLostUncommittedFrames() throws {
         do {
             let writer = try connect()
             try fill(writer)
@@ -197,7 +197,7 @@ import Testing
         for version in 2...4 {
             try writer.execute("UPDATE rows SET version = version + 1")
             _ = try shell(path, sql)
-            writer.releaseCache()
+            writer.releasePageCache()
             #expect(try writer.text(Self.versions) == "\(version) in 40")
         }
     }

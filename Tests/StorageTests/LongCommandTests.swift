@@ -78,7 +78,7 @@ import Testing
                 replica.ledger.commit(LedgerWrite(number: push.slot.rawValue, entries: [push], chosenUpTo: push.slot))
                 replica.table.apply([push])
                 replica.table.read([.request("LRANGE list 0 -1")])
-                if index == 100 { replica.table.readOnView(.request("LRANGE list 0 -1"), at: ReadTime()) }
+                if index == 100 { replica.table.readOnSeparateThread(.request("LRANGE list 0 -1"), at: ReadTime()) }
                 if index % 10 == 9 { for _ in 1...3 { replicas.executor.runDelayed() } }
             }
             replica.table.read([.request("LLEN list")])
@@ -89,7 +89,7 @@ import Testing
     }
 
     /// A split matches its answers with the changes that the table reports, so they must not come late.
-    @Test func onlyAClientsLongReadMovesOffTheTableThread() throws {
+    @Test func longReadMovesOffTableThreadOnlyForClientRequests() throws {
         var replicas = Replicas()
         replicas.limits.elementsReadBeforeYield = 1
         let recorder = Recorder()
@@ -97,7 +97,7 @@ import Testing
         let elements = (0..<40).map { bytes("\($0)") }
         for entry in [opening, entry(2, .request("RPUSH list ?", elements))] { apply(entry, to: replica, of: replicas) }
         replica.table.read([.request("LRANGE list 0 -1")])
-        replica.table.readOnView(.request("LRANGE list 0 -1"), at: ReadTime())
+        replica.table.readOnSeparateThread(.request("LRANGE list 0 -1"), at: ReadTime())
         #expect(recorder.lastAnswer == .failed(.takesLong) && recorder.seen.longAnswers == [.values(elements)])
         let page = Query.elements(of: 1, ElementRange(from: [0], to: [255]), limit: 100)
         replica.table.read([.transaction(Transaction(conditions: [], commands: [.query(page)]))])

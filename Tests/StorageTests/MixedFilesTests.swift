@@ -62,7 +62,7 @@ import Testing
         #expect(try start(files, saying: "its -wal is cut short") == nil)
     }
 
-    @Test func olderWALWithMatchingEndMarkIsRefused() throws {
+    @Test func ledgerWithOutdatedWALAndEndMarkerIsRefused() throws {
         let files = newest(replacing: [AgedReplica.wal, AgedReplica.link, AgedReplica.mark], from: 1)
         #expect(try start(files) == nil)
     }
@@ -71,7 +71,7 @@ import Testing
         #expect(try start(newest(replacing: [AgedReplica.ledger], from: 4)) == nil)
     }
 
-    @Test func missingEndMarkAloneDoesNotPreventStartup() throws {
+    @Test func ledgerStartsIfOnlyItsEndMarkerFileIsMissing() throws {
         #expect(try start(newest(replacing: [AgedReplica.mark])) == past.newest.lastSlot)
     }
 
@@ -113,7 +113,7 @@ import Testing
     }
 
     /// Without the newest end mark, a ledger's files may be indistinguishable from those of an earlier moment.
-    @Test func randomFileMixesAreRefusedOrKeepWritesUpToEndMark() throws {
+    @Test func mixOfOldAndNewFilesIsRefusedOrKeepsWritesUpToEndMarker() throws {
         var counts: [String: Int] = [:]
         for seed in TestSeeds.some(60) {
             var random = SplitMix64(seed: seed)

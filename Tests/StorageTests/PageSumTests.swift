@@ -208,7 +208,7 @@ import Testing
         #expect(recorder.seen.damages.count == 1)
     }
 
-    @Test(arguments: [false, true]) func suspectSnapshotIsCheckedByItsReplica(isDamaged: Bool) throws {
+    @Test(arguments: [false, true]) func suspectSnapshotTriggersIntegrityCheckOfItsSourceTable(isDamaged: Bool) throws {
         try write(sets("new"))
         if isDamaged { try flipInIndex("key250", of: table) }
         try blessPages(of: table)
@@ -265,7 +265,7 @@ import Testing
         #expect(try expectAll("new", in: replicas) == [])
     }
 
-    @Test(arguments: [true, false]) func aToolRefusesADamagedIndexUntilTheReplicaHasRebuiltIt(isOfLedger: Bool) throws {
+    @Test(arguments: [true, false]) func walIndexCheckFailsUntilReplicaRebuildsDamagedIndex(isOfLedger: Bool) throws {
         try write(sets("old"))
         let replica = try replicas.open(recorder)
         defer { replica.close() }
@@ -290,12 +290,12 @@ import Testing
     @Test func pageCheckpointedByAShellIsNotAChecksumMismatch() throws {
         try write(sets("new"))
         let file = try fileContents(table)
-        let checksums = PageChecksums(PageMap(unknownBytes: UInt64(file.count)))
+        let checksums = PageChecksums(PageChecksumMap(unknownBytes: UInt64(file.count)))
         _ = checksums.check(Array(file), at: 0)
         let connection = try Connection(path: table, access: .readWrite, busyTimeout: 0, vfs: LayeredVFS.plain, checksums: checksums)
         try connection.execute("CREATE TABLE mine AS SELECT 7")
         #expect(try shell(table, "PRAGMA wal_checkpoint(TRUNCATE)").hasPrefix("0|"))
-        connection.releaseCache()
+        connection.releasePageCache()
         #expect(try connection.integer("SELECT * FROM mine") == 7)
     }
 
@@ -303,7 +303,7 @@ import Testing
     @Test(.enabled(if: NonblockingReads.isAvailable)) func emptyNonblockingReadIsNotAChecksumMismatch() throws {
         try write(sets("new"))
         let file = try fileContents(table)
-        let checksums = PageChecksums(PageMap(unknownBytes: UInt64(file.count)))
+        let checksums = PageChecksums(PageChecksumMap(unknownBytes: UInt64(file.count)))
         _ = checksums.check(Array(file), at: 0)
         let connection = try Connection(path: table, access: .readOnly, busyTimeout: 0, vfs: LayeredVFS.plain, checksums: checksums)
         try connection.execute("BEGIN; SELECT 1 FROM state")

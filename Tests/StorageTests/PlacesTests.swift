@@ -66,7 +66,7 @@ import Testing
         #expect(try replicas.open().ledgerState.entries.map(\.slot.rawValue) == Array(18...25))
     }
 
-    @Test func compactedRowsAreOverwrittenAcrossRestarts() throws {
+    @Test func logReusesCompactedRowsAcrossRestarts() throws {
         var number: UInt64 = 1
         var last: UInt64 = 17
         try filled(through: last).close()
@@ -85,7 +85,7 @@ import Testing
         #expect(try sql("SELECT max(slot) FROM log") == "\(last)")
     }
 
-    @Test func longRowsAtShiftingPositionsDoNotFragmentTheLog() throws {
+    @Test func occasionalLongRowsDoNotFragmentTheLog() throws {
         var limits = Self.limits()
         limits.slotsPerLogSegment = 256
         let replicas = Replicas(limits: limits)
@@ -102,7 +102,7 @@ import Testing
         #expect(try #require(Int(filled)) >= 60)
     }
 
-    @Test func readsCrossSegmentsAndStopAtLeftoverRows() throws {
+    @Test func logReadsSpanSegmentsAndStopAtStaleRows() throws {
         let replica = try reused()
         #expect(try sql("SELECT place, slot FROM log_rows WHERE place < 4") == "0|20\n1|21\n2|2\n3|3")
         #expect(read(replica, 14, 21) == Array(14...21))
@@ -142,7 +142,7 @@ import Testing
         ("DELETE FROM log_rows WHERE slot = 2; UPDATE log_rows SET place = 2 WHERE slot = 21", "slot 22"),
         ("DELETE FROM log_rows WHERE slot IN (2, 3, 4, 5); UPDATE log_rows SET place = 5 WHERE slot = 21", "slot 21"),
     ])
-    func damagedAcceptedRowIsNeverMistakenForALeftover(damage: String, reason: String) throws {
+    func damagedAcceptedRowIsNotMistakenForACompactedOne(damage: String, reason: String) throws {
         try reused().close()
         // A crash leaves no mark of where the log ends.
         try FileManager.default.removeItem(atPath: replicas.ledgerPath + "-end")
@@ -222,7 +222,7 @@ import Testing
         #expect(Int(try sql("PRAGMA freelist_count")) == before - 4)
     }
 
-    @Test(arguments: [(1, 20), (10, 80), (100, 250)]) func shrinkingYieldsToBusyCommits(commitTime: Int64, delay: Int64) throws {
+    @Test(arguments: [(1, 20), (10, 80), (100, 250)]) func ledgerShrinksSlowerWhenCommitsAreSlow(commitTime: Int64, delay: Int64) throws {
         let replica = try replicas.open(recorder)
         replica.table.close()
         replica.snapshots.close()
@@ -237,7 +237,7 @@ import Testing
     }
 
     /// A busy log overwrites its old rows. Once the log is idle, they only take up space.
-    @Test func idleLogKeepsFewLeftoverRows() throws {
+    @Test func idleLogDeletesMostOfItsCompactedRows() throws {
         let replica = try replicas.open(recorder)
         let entries = [opening] + (2...260).map { set($0, "a", "b") }
         replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(260)))

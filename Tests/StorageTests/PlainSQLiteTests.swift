@@ -51,7 +51,7 @@ import Testing
         #expect(!FileManager.default.fileExists(atPath: replicas.tablePath() + "-shm"))
     }
 
-    @Test func regularFileAtTheLinksPathIsKeptUnderAnotherName() throws {
+    @Test func regularFileInPlaceOfTableSymlinkIsRenamed() throws {
         mkdir(replicas.path, 0o755)
         _ = try shell(replicas.linkPath, "CREATE TABLE mine AS SELECT 7")
         try open(applying: log(through: 4)).close()
@@ -99,7 +99,7 @@ import Testing
         #expect(try files.map { try shell($0.0, names) } == before)
     }
 
-    @Test func indexOnAShellOnlyFunctionDoesNotStopTheLedger() throws {
+    @Test func ledgerCommitsDespiteUserIndexOnUnknownSQLFunction() throws {
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
         defer { replica.close() }
@@ -116,7 +116,7 @@ import Testing
         #expect(try shell(replicas.linkPath, "EXPLAIN QUERY PLAN " + query).contains("(key>? AND key<?)"))
     }
 
-    @Test func shortPausesFlushOnlyAFewBatchesUnderLoad() throws {
+    @Test func briefWritePausesTriggerALimitedNumberOfFlushes() throws {
         var replicas = replicas
         replicas.limits.tune(forReplicaCount: 1)
         let replica = try replicas.open()
@@ -141,7 +141,7 @@ import Testing
         }
     }
 
-    @Test func freshnessViewGivesTheQueryForWritesMissingAfterAKill() throws {
+    @Test func freshnessViewProvidesQueryListingUnappliedWrites() throws {
         let replica = try open(applying: log(through: 3))
         defer { replica.close() }
         replicas.executor.runDelayed()

@@ -28,7 +28,7 @@ import Testing
 
     /// The replica applies the last entries while it already serves, and all earlier ones when it opens.
     @Test(arguments: [16_384, 1_000])
-    func theLedgerRollsTheTableForward(entriesMax: Int) throws {
+    func startupReplaysLedgerIntoTable(entriesMax: Int) throws {
         try fill(through: 9000, applied: 50)
         let recorder = Recorder()
         var replicas = replicas
@@ -58,7 +58,7 @@ import Testing
         replica.close()
     }
 
-    @Test func backgroundReplayLimitCountsSharedCommands() throws {
+    @Test func replayLimitCountsEachCommandOfABatchedEntry() throws {
         let first = try replicas.open()
         let entries = [opening] + (2...20).map { entry($0, .shared(Array(repeating: "INCR a", count: 10))) }
         first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(20)))
@@ -139,7 +139,7 @@ import Testing
     }
 
     /// Promises and log are intact. So the replica votes, and waits for a peer's snapshot.
-    @Test func aMissingTableIsAwaitedFromAPeerOnceTheLogIsCompacted() throws {
+    @Test func replicaWithoutTableAwaitsPeerSnapshotIfLogIsCompacted() throws {
         try fill(through: 30, applied: 30)
         let replica = try replicas.open()
         replica.ledger.compact(upTo: Slot(10), durableUpTo: Slot(30))
@@ -297,7 +297,7 @@ import Testing
         }
     }
 
-    @Test func anEditedMigrationIsRefused() throws {
+    @Test func migrationWithChangedChecksumPreventsStartup() throws {
         try fill(through: 3, applied: 3)
         _ = try shell(replicas.tablePath(), "UPDATE migrations SET checksum = 'x'")
         let error = #expect(throws: StorageError.self) { _ = try replicas.open() }

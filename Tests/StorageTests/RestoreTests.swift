@@ -53,7 +53,7 @@ import Testing
         #expect(findings.map(\.severity) == [.intact, .intact], "\(findings)")
     }
 
-    @Test func membersOfTheSameBackupHaveTheSameOrigin() throws {
+    @Test func replicasRestoredFromOneBackupGetTheSameOriginID() throws {
         let file = try backup()
         let members = (1...2).map { Replicas(owner: Replicas.owner(node: "dc\($0)", id: UInt16($0))) }
         let origins = try members.map { member in

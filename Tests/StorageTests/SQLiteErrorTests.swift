@@ -18,7 +18,7 @@ import Testing
         #expect(error?.kind == kind)
     }
 
-    @Test func unknownSyntaxInANewerFileIsReportedAsANewerVersion() throws {
+    @Test func fileWithNewerSQLSyntaxGivesVersionErrorNotCorruption() throws {
         let replicas = Replicas()
         try replicas.open().close()
         _ = try shell(replicas.ledgerPath, "INSERT INTO migrations VALUES (999, 'V0999_x', 'ab', '', '9.0.0'); PRAGMA user_version = 999")

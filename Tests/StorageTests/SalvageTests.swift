@@ -51,7 +51,7 @@ import Testing
         #expect(losses.isLostKeyCountExact)
     }
 
-    @Test func outdatedLeafIsReportedDespiteALostLeaf() throws {
+    @Test func salvageReportsStaleLeafPageEvenIfAnotherIsLost() throws {
         let older = try specimen.page(with: "key:250new")
         var file = zeroed(try specimen.page(with: "key:380new"))
         file[older] = specimen.older[older]
@@ -126,7 +126,7 @@ import Testing
         #expect(changed.isDisjoint(with: ["key:101", "gone:1"]))
     }
 
-    @Test func tableWithoutAStateRowGetsTheSlotOfItsLastWrite() throws {
+    @Test func salvageInfersAppliedSlotIfStateRowIsLost() throws {
         let (losses, rows) = try salvage(zeroed(SalvageSpecimen.page(4)))
         #expect(rows == specimen.rows)
         #expect(try StoredTable(path: saved).appliedUpTo == specimen.slot)

@@ -27,7 +27,7 @@ import Testing
         return replica
     }
 
-    private func transfer(_ from: OpenReplica, _ sent: Recorder, to other: OpenReplica) throws -> SnapshotOffer {
+    private func transfer(_ from: OpenReplica, _ sent: Recorder, to other: OpenReplica) throws -> SnapshotDescriptor {
         from.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: false)
         let offer = try #require(sent.seen.offers.last.flatMap { $0 })
         for offset in stride(from: 0, to: offer.byteCount, by: SnapshotChunk.bytesMax) {
@@ -36,7 +36,7 @@ import Testing
         return offer
     }
 
-    private func chunk(_ from: OpenReplica, _ sent: Recorder, _ offer: SnapshotOffer, _ offset: UInt64) throws -> SnapshotChunk {
+    private func chunk(_ from: OpenReplica, _ sent: Recorder, _ offer: SnapshotDescriptor, _ offset: UInt64) throws -> SnapshotChunk {
         from.snapshots.read(SnapshotChunkRequest(requestID: 1, snapshotSlot: offer.slot, offset: offset))
         return try #require(sent.seen.chunks.last.flatMap { $0 })
     }
@@ -91,7 +91,7 @@ import Testing
 
     /// The replica joined as a learner, became a voter, and then turned out to have lost its state. Its old snapshot still names it as a
     /// learner, and must not make it a member again.
-    @Test func ownSnapshotDoesNotRestoreLostMembership() throws {
+    @Test func recoveryFromOwnSnapshotDoesNotMakeReplicaAMemberAgain() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)
         let learner = Configuration.Member(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0xABC), isVoter: false)

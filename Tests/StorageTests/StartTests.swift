@@ -25,12 +25,12 @@ import Testing
     @Test func peersBootsAndPromisesSurviveARestart() throws {
         let ballot = Ballot(round: 9, node: NodeID(rawValue: 2))
         let memories = [
-            PeerMemory(replica: identity(2, count: 5, number: .max), promised: ballot),
-            PeerMemory(replica: identity(3, count: 1, number: 1), promised: .zero),
+            StoredPeerRecord(replica: identity(2, count: 5, number: .max), promised: ballot),
+            StoredPeerRecord(replica: identity(3, count: 1, number: 1), promised: .zero),
         ]
         let first = try replicas.open()
         first.ledger.commit(
-            LedgerWrite(number: 1, peers: [PeerMemory(replica: identity(2, count: 4, number: 3), promised: .zero)] + memories))
+            LedgerWrite(number: 1, peers: [StoredPeerRecord(replica: identity(2, count: 4, number: 3), promised: .zero)] + memories))
         first.close()
         #expect(try replicas.open().ledgerState.peers == memories)
     }
@@ -45,7 +45,7 @@ import Testing
     }
 
     /// A ledger of release 0.1.0 only counts its boots.
-    @Test func migratedLedgerKeepsItsLastCountedBoot() throws {
+    @Test func ledgerMigrationKeepsBootCount() throws {
         try replicas.open().close()
         try replicas.open().close()
         try replicas.beforePlaces()
@@ -58,7 +58,7 @@ import Testing
     /// With a wrong number, an intact directory would be mistaken for an older copy, or an older copy would go unnoticed.
     @Test(arguments: ["starts", "peer_starts"]) func corruptBootNumberIsDetected(table: String) throws {
         let first = try replicas.open()
-        first.ledger.commit(LedgerWrite(number: 1, peers: [PeerMemory(replica: identity(2, count: 5, number: 6), promised: .zero)]))
+        first.ledger.commit(LedgerWrite(number: 1, peers: [StoredPeerRecord(replica: identity(2, count: 5, number: 6), promised: .zero)]))
         first.close()
         _ = try shell(replicas.ledgerPath, "UPDATE \(table) SET number = number + 1")
         #expect(replicas.ledgerFindings.map(\.severity) == [.damaged])

@@ -24,7 +24,7 @@ import Testing
         return entries
     }
 
-    @Test func eachOpenSlotGetsTheHighestBallotOfAllReplicas() throws {
+    @Test func restorePicksHighestBallotAcrossReplicasForUndecidedSlots() throws {
         let (third, fourth, sixth) = (set(3, "k", "new", round: 2), set(4, "l", "new", round: 3), set(6, "m", "new", round: 2))
         let first = try stopped([opening, set(2, "k", "chosen"), set(3, "k", "old"), fourth], chosenUpTo: 2)
         let second = try stopped([opening, set(2, "k", "chosen"), third, set(4, "l", "old"), sixth], chosenUpTo: 2)
@@ -36,7 +36,7 @@ import Testing
     }
 
     /// A salvage takes over only if the damage shows before the copy begins.
-    @Test func undecidedRowInPlaceOfChosenRowIsDetectedBeforeRestore() throws {
+    @Test func chosenRowOverwrittenByUndecidedRowIsDetectedBeforeRestore() throws {
         let replicas = try stopped([opening, set(2, "k", "chosen"), set(3, "k", "chosen"), set(4, "k", "open")], chosenUpTo: 3)
         _ = try shell(replicas.ledgerPath, "UPDATE OR REPLACE log_rows SET place = place - 2 WHERE slot = 4")
         let replica = try StoredReplica(directory: replicas.path)

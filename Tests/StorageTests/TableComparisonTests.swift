@@ -69,7 +69,7 @@ struct TableComparisonTests {
         replica.close()
     }
 
-    @Test func installedTableIsUnverifiedUntilAQuorumMatchesIt() throws {
+    @Test func tableFromSnapshotIsUnverifiedUntilItsHashMatchesQuorum() throws {
         let replica = try filled { $0 }
         replica.snapshots.findOrMakeSnapshot(atLeast: Slot(1), mustBeNew: true)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })

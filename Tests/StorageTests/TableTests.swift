@@ -109,7 +109,7 @@ import Testing
         replica.close()
     }
 
-    @Test func changesOfLongStringShareABatchDespiteSmallCaches() throws {
+    @Test func editsOfLongStringAreFlushedTogetherDespiteSmallCache() throws {
         var replicas = replicas
         replicas.limits.shrinkToFit(CacheBudget(byteCount: 16 << 20))
         replicas.writeBudget = WriteMemoryBudget(memoryLimit: 64 << 20)
@@ -119,7 +119,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to < 3 FROM state") == "1")
     }
 
-    @Test func changesOfTwoLongStringsShareABatchUnderAMemoryLimit() throws {
+    @Test func editsOfTwoLongStringsAreFlushedTogetherDespiteMemoryLimit() throws {
         var replicas = replicas
         replicas.writeBudget = WriteMemoryBudget(memoryLimit: 16 << 20)
         let replica = try replicas.open()
@@ -128,7 +128,7 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to < 4 FROM state") == "1")
     }
 
-    @Test(arguments: [(1, false), (8, true)]) func replicasDivideTheMemoryForBatches(replicaCount: Int, isWritten: Bool) throws {
+    @Test(arguments: [(1, false), (8, true)]) func writeBufferBudgetIsDividedAmongReplicas(replicaCount: Int, isWritten: Bool) throws {
         var replicas = replicas
         replicas.writeBudget = WriteMemoryBudget(memoryLimit: 256 << 20)
         let replica = try replicas.open()
@@ -150,7 +150,7 @@ import Testing
     }
 
     /// A shell holds the file's lock. Applied entries stay in memory up to the limit; further ones wait.
-    @Test func applyWaitsForALockedFileOnceMemoryIsFull() throws {
+    @Test func applyStallsIfTableFileIsLockedAndWriteBufferIsFull() throws {
         var replicas = replicas
         replicas.limits.entriesPerBatchMax = 10
         let recorder = Recorder()

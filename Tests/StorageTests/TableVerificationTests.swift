@@ -20,7 +20,7 @@ import Testing
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 7")
     }
 
-    @Test(arguments: [false, true], [false, true]) func onlyAQuorumVerifiedSnapshotCoversAGapInTheLog(isAgreed: Bool, isRunning: Bool)
+    @Test(arguments: [false, true], [false, true]) func tableRepairAcrossLogGapNeedsQuorumVerifiedSnapshot(isAgreed: Bool, isRunning: Bool)
         throws
     {
         try fill(agreesOnSnapshot: isAgreed)
@@ -44,7 +44,7 @@ import Testing
     }
 
     /// These are the version of the format, the number of free pages, the version of the schema, and the application's number.
-    @Test(arguments: [18, 39, 62, 71]) func aLedgerWithAChangedHeaderIsRepairedAtItsStart(offset: Int) throws {
+    @Test(arguments: [18, 39, 62, 71]) func corruptLedgerHeaderIsRepairedAtStartup(offset: Int) throws {
         let replica = try replicas.open()
         replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(30)))
         replica.close()
@@ -63,7 +63,7 @@ import Testing
         #expect(replicas.tableFindings.map(\.severity) == [.needsPeer])
     }
 
-    @Test func emptyReplacementOfALostReplicaNeedsAPeer() throws {
+    @Test func verifyReportsThatEmptyReplacementReplicaNeedsAPeer() throws {
         var directory = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner)
         directory.replacesLostReplica = true
         let executor = replicas.executor

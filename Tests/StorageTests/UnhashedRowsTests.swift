@@ -42,7 +42,7 @@ struct UnhashedRowsTests {
 
     /// `decree trust` names the slot of a snapshot. The replica that made the snapshot took a batch at that slot, and the others were asked
     /// for their hash there.
-    @Test func hashesAtSnapshotSlotsAreKeptAfterOldStringsAreDropped() throws {
+    @Test func hashesAtSnapshotSlotsSurviveEvictionOfOldValues() throws {
         var replicas = Replicas()
         replicas.limits.bytesPerBatchMax = 50_000
         let recorder = Recorder()
@@ -72,7 +72,7 @@ struct UnhashedRowsTests {
     }
 
     /// The writes surround slot 1,024, where the whole table is hashed. Each snapshot takes a batch.
-    @Test(arguments: [1, 2] as [UInt64]) func eachSlotHasTheHashOfTheReferenceTable(seed: UInt64) throws {
+    @Test(arguments: [1, 2] as [UInt64]) func tableHashMatchesReferenceAtEverySlot(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (replicas, recorder) = (Replicas(), Recorder())
         let replica = try replicas.open(recorder)

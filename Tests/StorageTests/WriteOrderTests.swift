@@ -51,7 +51,7 @@ import Testing
         #expect(try shell(copy, "SELECT count(*) FROM rows WHERE bytes = zeroblob(3000)") == "40")
     }
 
-    @Test func incompleteFrameWriteIsBlamedOnSQLiteAndNotOnTheFile() throws {
+    @Test func incompleteWALFrameWriteIsReportedAsSQLiteIncompatibility() throws {
         let error = #expect(throws: StorageError.self) { _ = try connect(directory.path + "/live.sqlite", .withoutLastByte) }
         #expect(error?.kind == .inputOutput)
         #expect(error?.description.contains("SQLite \(String(cString: sqlite3_libversion())) uses its files in a way") == true)

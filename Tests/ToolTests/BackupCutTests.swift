@@ -32,7 +32,7 @@ private func cut(_ commits: [LoggedCommit]) -> BackupCut {
         #expect(cut(order.map { chain[$0] }).slots == ["a": 13, "b": 15, "c": 16])
     }
 
-    @Test func commitAfterLogEndDoesNotMoveCut() {
+    @Test func commitBeyondBackupEndDoesNotMoveTheCutPoint() {
         #expect(cut([commit(1, in: "a", at: 23, ["a": 19, "b": 25])]).slots == ["a": 20, "b": 20, "c": 20])
     }
 

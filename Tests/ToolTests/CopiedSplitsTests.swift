@@ -5,7 +5,7 @@ import DecreeSharding
 import Testing
 
 @Suite struct CopiedSplitsTests {
-    @Test func backupsAreConsistentAfterResplitOfShardWithRemovedSource() {
+    @Test func backupsAreConsistentIfShardSplitsAfterItsParentWasRemoved() {
         let (middle, high, keys) = (ShardID(name: "middle"), ShardID(name: "high"), KeyBounds(lower: [109], upper: nil))
         let received = KeyTransfer(.first, keys: keys, attempt: 7, stage: .handedOver)
         let given = KeyTransfer(.split(to: high.rawValue), keys: keys, attempt: 7, stage: .finished)
@@ -15,7 +15,7 @@ import Testing
         #expect(!CopiedKeyTransfers(files).areConsistent)
     }
 
-    @Test(arguments: [false, true], [false, true]) func backupsMustAgreeOnMoveViaRemovedShard(hasLeft: Bool, hasArrived: Bool) {
+    @Test(arguments: [false, true], [false, true]) func backupsMustAgreeOnKeysMovedViaARemovedShard(hasLeft: Bool, hasArrived: Bool) {
         let (removed, keys) = (ShardID(name: "removed").rawValue, KeyBounds(lower: [107], upper: [109]))
         var low = [KeyTransfer(.first, keys: KeyBounds(lower: [], upper: [109]), attempt: 0, stage: .finished)]
         var high = [KeyTransfer(.first, keys: KeyBounds(lower: [109], upper: nil), attempt: 0, stage: .finished)]

@@ -30,33 +30,33 @@ final class ExpiryListTests {
     @Test func importSuspendsLongTTLOnlyShortlyBeforeItExpires() throws {
         let list = try open()
         #expect(expire(a, at: minute, in: list) && !expire(b, at: hour, in: list))
-        #expect(list.heldKeys == [a] && list.dueKeys(at: 0).isEmpty)
+        #expect(list.heldKeys == [a] && list.keysToCheck(at: 0).isEmpty)
         let now = hour - 4 * minute
-        #expect(Set(list.dueKeys(at: now)) == [a, b] && !list.mayHaveExpiredKeys(at: now) && list.mayHaveExpiredKeys(at: hour))
-        #expect(list.hold(a, expiringAt: -2, at: now) == nil)
-        #expect(list.hold(b, expiringAt: hour, at: now) == band.lowerBound + hour)
-        list.review(a, expiringAt: -2, at: now)
-        list.review(b, expiringAt: band.lowerBound + hour, at: now)
-        list.endReview()
+        #expect(Set(list.keysToCheck(at: now)) == [a, b] && !list.mayHaveExpiredKeys(at: now) && list.mayHaveExpiredKeys(at: hour))
+        #expect(list.holdExpiry(a, expiringAt: -2, at: now) == nil)
+        #expect(list.holdExpiry(b, expiringAt: hour, at: now) == band.lowerBound + hour)
+        list.updateEntry(a, expiringAt: -2, at: now)
+        list.updateEntry(b, expiringAt: band.lowerBound + hour, at: now)
+        list.recomputeFirstExpiry()
         #expect(list.heldKeys == [b] && !list.mayHaveExpiredKeys(at: hour))
     }
 
-    @Test func renameAndCopyCarryOverExpiryTracking() throws {
+    @Test func importTracksExpiryAcrossRenameAndCopy() throws {
         let list = try open()
         expire(a, at: hour, in: list)
         recordExpiry("RENAME", a, b, in: list)
-        #expect(list.dueKeys(at: hour).contains(b))
+        #expect(list.keysToCheck(at: hour).contains(b))
         expire(b, at: minute, in: list)
         recordExpiry("HPEXPIREAT", b, in: list)
         recordExpiry("COPY", b, c, in: list)
-        list.review(c, expiringAt: band.lowerBound + minute, at: hour)
+        list.updateEntry(c, expiringAt: band.lowerBound + minute, at: hour)
         #expect(list.heldKeys.contains(c) && list.keysWithHeldFields.contains(c))
     }
 
-    @Test func importSuspendsTTLsOfFirstKeysAndKeysBeyondListLimit() throws {
+    @Test func importSuspendsAllTTLsIfKeyCountIsVeryLowOrVeryHigh() throws {
         let list = try open(keyCountRange: 1..<2)
-        #expect(expire(a, at: hour, in: list) && !expire(b, at: hour, in: list) && list.isComplete)
-        #expect(expire(c, at: hour, in: list) && !list.isComplete)
+        #expect(expire(a, at: hour, in: list) && !expire(b, at: hour, in: list) && list.hasAllHeldKeys)
+        #expect(expire(c, at: hour, in: list) && !list.hasAllHeldKeys)
     }
 
     @Test func expiryListSurvivesTruncatedLastRecord() throws {

@@ -90,14 +90,14 @@ import Testing
         let next = try applied(try file([#"  first: { keys: "..b" }"#] + twenty), to: running)
         #expect(next.cluster.shards.filter(\.isAdded).map(\.name) == ["first"])
         #expect(next.cluster.history.originalRanges.map(\.text) == running.cluster.history.originalRanges.map(\.text))
-        #expect(next.cluster.history.identifyingShard == running.cluster.history.identifyingShard)
+        #expect(next.cluster.history.shardIdentifyingCluster == running.cluster.history.shardIdentifyingCluster)
         for shards in [twenty, [#"  first: { keys: "..c" }"#] + twenty, [#"  other: { keys: "..b" }"#] + twenty] {
             #expect(next.cluster.blocker(to: try RememberedRows.add(of: next.cluster, to: try file(shards), name: "file").cluster) != nil)
         }
         _ = try applied(try file([#"  first: { keys: "..a" }"#, #"  second: { keys: "a*", from: first }"#] + twenty), to: next)
     }
 
-    @Test func reapplyingOperatorsFileKeepsRowsThatApplyAdded() throws {
+    @Test func reapplyingClusterFileKeepsGeneratedSettings() throws {
         let own = try file(nodes: 7, [#"  first: { keys: "..b" }"#] + twenty)
         let stored = try applied(own, to: try file(twenty))
         #expect(stored.rows.applyingEdits(from: stored.rows, to: own.rows) == stored.rows)

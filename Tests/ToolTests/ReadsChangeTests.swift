@@ -40,14 +40,14 @@ import Testing
         ("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true"),
         ("c\n", "c\ncluster-mode: standalone\n"), ("D4", "D4, sentinel: h:26379"), ("D4", "D4, socket: /run/s"),
     ])
-    func liveSettingRoundTripsThroughMapAndNeedsNoRestart(old: String, new: String) throws {
+    func reloadableSettingsRoundTripThroughMapAndNeedNoRestart(old: String, new: String) throws {
         let running = try file()
         let next = try ParsedFile(text: running.text.replacing(old, with: new))
         #expect(try next.rows.cluster(source: "the map").withSettings(of: running.cluster) == next.cluster)
         #expect(!running.cluster.needsRestart(for: next.cluster))
     }
 
-    @Test func shardReadModeOverridesClusterAndMapHasNoReadLeases() throws {
+    @Test func shardReadModeOverridesDefaultAndMapGroupNeverUsesReadLeases() throws {
         func modes(_ file: ParsedFile) throws -> [ReadMode] {
             let cluster = try file.rows.cluster(source: "the map")
             return (cluster.shards + [cluster.map]).map(cluster.reads)
@@ -76,7 +76,7 @@ import Testing
     @Test func statusShowsReadModeAndLeaseholders() throws {
         var status = status(try file(ofA: "everywhere"))
         status.nodes[1].status?.shards[0].holdsReadLease = true
-        #expect(status.nodes.map { status.cell($0, "a")[0] } == ["★ leader", "follower, read lease", "follower", "no replica"])
+        #expect(status.nodes.map { status.replicaLines($0, "a")[0] } == ["★ leader", "follower, read lease", "follower", "no replica"])
         #expect(status.table().matches(of: /reads: \w+/).map(\.output) == ["reads: everywhere"])
     }
 }

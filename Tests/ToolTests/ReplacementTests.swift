@@ -68,10 +68,10 @@ import Testing
         #expect(try step([leader, node("dc2", late)]) == .awaitsConfiguration)
         let unsynced = shard(role: "follower", incarnation: "new").replacing(#""boot""#, with: #""isConfigurationStored": false, "boot""#)
         #expect(try step([leader, node("dc2", unsynced)]) == .awaitsConfiguration)
-        #expect(try step([leader]) == .noReport)
+        #expect(try step([leader]) == .noStatus)
     }
 
-    @Test func replacementAsksLeaderWithHigherBallot() throws {
+    @Test func replacementRequestGoesToLeaderWithHighestBallot() throws {
         let old = node("dc1", shard(role: "leader", incarnation: "1", member: member("new", isVoter: true)))
         let new = node("dc3", shard(role: "leader", incarnation: "3", round: 8, member: member("other", isVoter: true)))
         #expect(try step([old, node("dc2", shard(role: "stranger", incarnation: "new")), new]) == .ask(leader: "dc3"))

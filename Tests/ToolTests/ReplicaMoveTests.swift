@@ -145,7 +145,7 @@ import Testing
     }
 
     /// Its first members would wait forever for that node to give up its replica.
-    @Test func newShardCannotMoveOffExistingReplicaBeforeBootstrap() throws {
+    @Test func newShardWaitsForBootstrapBeforeDroppingAnExistingReplica() throws {
         let added = "\nadded: [s]"
         let moved = BootstrapGate(from: try cluster("nodes: [a, b, c]", added), to: try cluster("nodes: [a, b, d]", added))
         let unborn = Replica(role: "unborn")

@@ -52,7 +52,7 @@ import Testing
         #expect(renamed.notes.count == 1)
     }
 
-    @Test func backupDoesNotFitClusterWithDifferentShards() throws {
+    @Test func backupWithDifferentShardLayoutIsDetected() throws {
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
         #expect(try RestorePlan.hasSameShards(directory, cluster()))

@@ -102,7 +102,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
 }
 
 @Suite struct RollForwardTests {
-    @Test func rewindBeforeFlushEndsEachShardAtItsOwnPrepare() throws {
+    @Test func rewindToBeforeCrossShardFlushCutsEachLogBeforeItsPrepare() throws {
         let copies = [
             try Copied("a", log: [prepare(2, "FLUSHALL")]), try Copied("b", log: [prepare(1, "FLUSHALL"), prepare(2, "FLUSHALL")]),
         ]
@@ -136,7 +136,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
             try rewind(before: "a:2", try Copied("a", log: [.request("DEL a")]), other, nodeCount: nodeCount).doubts.isEmpty != isInDoubt)
     }
 
-    @Test func rewindKeepsEarlierCommandsOfSameEntry() throws {
+    @Test func rewindIntoBatchedEntryKeepsItsEarlierCommands() throws {
         let found = try rewind(before: "a:2.2", try Copied("a", log: [shared("SET a 1", "SET b 1", "SET a 2", "SET c 1")]), try Copied("b"))
         #expect(found.keys == ["a=1", "b=1"] && found.doubts.isEmpty)
     }
@@ -192,18 +192,18 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(try keys(a, Copied("b")) == ["a0=0"])
     }
 
-    @Test func commitRecordedOnlyInSnapshotIsHonored() throws {
+    @Test func commitFoundOnlyInOneSnapshotIsAppliedOnAllShards() throws {
         let a = try Copied("a", snapshot: [prepare(1, "INCR a"), commit(1, a: 2, b: 2)], log: [forget(1)])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "b=1"])
     }
 
-    @Test func commitAfterCutDecidesTransactionThatOtherShardForgot() throws {
+    @Test func commitRecordBeyondCutPointStillDecidesItsTransaction() throws {
         let a = try Copied("a", snapshot: [prepare(1, "INCR a"), commit(1, a: 2, b: 2), forget(1)])
         let b = try Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2"), commit(2, a: 9, b: 3), commit(1, a: 2, b: 2)])
         #expect(try keys(a, b) == ["a=1", "b=1"])
     }
 
-    @Test func waitingPrepareDoesNotCountAsVote() throws {
+    @Test func prepareWaitingForALockDoesNotCountAsCommitVote() throws {
         let a = try Copied("a", log: [prepare(1, "INCR a"), prepare(2, "INCRBY a 10", mayWait: true)])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2")])) == ["a=1", "b=1"])
     }
@@ -220,7 +220,7 @@ private func rewind(before name: String, _ a: Copied, _ b: Copied, nodeCount: In
         #expect(try keys(a, Copied("b")) == ["a=1"])
     }
 
-    @Test func lockWithoutPrepareDoesNotCountAsVoteAndIsReleased() throws {
+    @Test func lockWithoutPrepareIsReleasedAndItsTransactionDropped() throws {
         let lock = Mutation.twoPhase(.lock(id(1), ReadWriteSet([bytes("a")], isExclusive: true), milliseconds: 1000))
         #expect(
             try keys(Copied("a", snapshot: [.request("INCR a"), lock, .request("INCR a")]), Copied("b", log: [prepare(1, "INCR b")])) == [

@@ -14,15 +14,15 @@ import Testing
             now += .seconds(1)
             guard schedule.isPollDue(at: now, isCuttingOver: false) else { continue }
             counts.polls += 1
-            schedule.notePoll(at: now)
+            schedule.recordPoll(at: now)
             guard schedule.isScanDue(at: now) else { continue }
             counts.scans += 1
-            schedule.noteScan(from: now, to: now, hasChanges: hasChanges)
+            schedule.recordScan(from: now, to: now, hasChanges: hasChanges)
         }
         return counts
     }
 
-    @Test mutating func idleSourceIsPolledAndScannedRarely() {
+    @Test mutating func idleImportSourceIsPolledAndScannedLessOften() {
         #expect(follow(seconds: 40).scans <= 6)
         follow(seconds: 43_200)
         #expect(follow(seconds: 86_400) == (polls: 1440, scans: 6))

@@ -19,7 +19,9 @@ import Testing
     func outputOfDateCommandIsParsed(text: String) { #expect(TimeText.parse(text).map(TimeText.of) == "2023-11-04T12:13:20.000Z") }
 
     @Test func errorNamesUnknownTimeZone() {
-        #expect(TimeText.parse("Sat Nov 4 12:13:20 XYZ 2023") == nil && TimeText.problem("Sat Nov 4 12:13:20 XYZ 2023").contains("XYZ"))
+        #expect(
+            TimeText.parse("Sat Nov 4 12:13:20 XYZ 2023") == nil
+                && TimeText.parseErrorMessage("Sat Nov 4 12:13:20 XYZ 2023").contains("XYZ"))
     }
 
     @Test func relativeTimesNeedUnitAndAgo() {

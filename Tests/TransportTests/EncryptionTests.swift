@@ -26,7 +26,7 @@ private final class Certificates: Sendable {
 
     deinit { try? FileManager.default.removeItem(atPath: folder) }
 
-    private func write(_ pair: CertificateMaker.Pair, _ name: String) throws {
+    private func write(_ pair: CertificateMaker.CertificateAndKey, _ name: String) throws {
         try Data(pair.certificate.utf8).write(to: URL(fileURLWithPath: "\(folder)/\(name).pem"))
         try Data(pair.key.utf8).write(to: URL(fileURLWithPath: "\(folder)/\(name).key"))
     }
@@ -178,7 +178,7 @@ private final class Certificates: Sendable {
     }
 
     /// Node 2's key does not let its owner speak for node 3.
-    @Test func datagramNamingAnotherSenderThanItsKeysOwnerIsDropped() async throws {
+    @Test func datagramWithSpoofedSenderIsDropped() async throws {
         let certificates = try Certificates()
         let description = try await loopbackCluster(nodes: 3)
         let node = try await RunningNode(

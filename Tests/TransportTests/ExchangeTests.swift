@@ -55,7 +55,7 @@ import Testing
         ServiceMessage.query(token: 1, .count, connection: 7),
         .snapshotWanted(SnapshotRequest(atLeast: 5, slot: 0, offset: 0, supportedLevel: FeatureLevel.newest.rawValue)),
     ])
-    func requestSentAfterAReconnectKeepsItsNewerFields(request: ServiceMessage) async throws {
+    func requestSentAfterReconnectKeepsFieldsOfNewerWireVersion(request: ServiceMessage) async throws {
         let description = try await loopbackCluster()
         let group = MultiThreadedEventLoopGroup.singleton
         let leader = try await RunningNode(description, id(2), on: group.next())
@@ -90,7 +90,7 @@ import Testing
         }
     }
 
-    @Test func messageAfterALinkMessageInOneDatagramIsDelivered() async throws {
+    @Test func messageFollowingAProbeInSameDatagramIsDelivered() async throws {
         let description = try await loopbackCluster()
         try await run(description) { nodes in
             let peer = FrameCodec(cluster: description, node: id(2))

@@ -41,9 +41,9 @@ final class Inbox: Sendable {
     var handlers: TransportHandlers {
         TransportHandlers(
             onEnvelope: { envelope, _ in self.contents.withLock { $0.envelopes.append(envelope) } },
-            onService: { message, _, _ in self.contents.withLock { $0.services.append(message) } },
+            onServiceMessage: { message, _, _ in self.contents.withLock { $0.services.append(message) } },
             onStreamsChanged: { nodes in self.contents.withLock { $0.streams.append(nodes) } },
-            onClosed: { node in self.contents.withLock { $0.closed.append(node) } },
+            onStreamClosed: { node in self.contents.withLock { $0.closed.append(node) } },
             log: { line in
                 self.contents.withLock { $0.lines.append(line) }
                 self.onLine.withLock { $0 }?()

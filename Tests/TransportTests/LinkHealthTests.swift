@@ -40,10 +40,10 @@ import Testing
         #expect(health.isWorking(.streamIn, at: start + limit, within: limit))
         health.recordActivity(on: .streamOut, at: start + .seconds(1))
         // The peer has not opened a stream to this node yet, as after a start.
-        #expect(!health.hasStreams(at: start + .seconds(1), within: limit))
+        #expect(!health.hasWorkingStreams(at: start + .seconds(1), within: limit))
         health.recordActivity(on: .streamIn, at: start + .seconds(3))
-        #expect(health.hasStreams(at: start + .seconds(3), within: limit))
-        #expect(!health.hasStreams(at: start + .seconds(4), within: limit))
+        #expect(health.hasWorkingStreams(at: start + .seconds(3), within: limit))
+        #expect(!health.hasWorkingStreams(at: start + .seconds(4), within: limit))
         #expect(!health.isWorking(.datagramsIn, at: start + .seconds(3), within: limit))
     }
 }

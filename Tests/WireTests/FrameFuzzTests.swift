@@ -40,7 +40,7 @@ import Testing
         return [kind] + Array(section[1..<5]) + length + body
     }
 
-    @Test func aLeaseThatWouldOverflowItsGrantIsRefused() {
+    @Test func heartbeatWithOverflowingLeaseDurationIsRefused() {
         var maker = MessageMaker(seed: 1)
         let heartbeat = Heartbeat(
             ballot: maker.ballot(), ballotFirstSlot: .none, chosenUpTo: .none, sentAt: .zero, lease: TimeSpan(nanoseconds: 1 << 60),

@@ -103,7 +103,7 @@ import Testing
         }
     }
 
-    @Test func membersOutOfOrderAreRefused() {
+    @Test func memberListNotInAscendingOrderIsRefused() {
         let member = number(3 as UInt16) + number(1 as UInt64) + [1]
         let origin = number(7 as UInt64) + number(9 as UInt64)
         let body = prefix + [0, 0] + origin + number(2 as UInt32) + member + member

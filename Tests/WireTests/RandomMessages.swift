@@ -95,7 +95,7 @@ struct MessageMaker {
         return [
             .introduction(
                 Introduction(
-                    stage: stage, members: members(), origin: Origin(slot: slot(), hash: word()), supportedLevel: level(),
+                    stage: stage, members: members(), origin: BootstrapOrigin(slot: slot(), hash: word()), supportedLevel: level(),
                     rememberedVotes: rememberedVotes(), wantsAnswer: coin())),
             .preVote(PreVote(ballot: ballot(), chosenUpTo: slot())),
             .preVoteReply(PreVoteReply(ballot: ballot(), isGranted: coin(), promised: ballot())),
@@ -167,9 +167,9 @@ struct MessageMaker {
 
     mutating func nodeMessages() -> [Section] {
         let heartbeat = NodeHeartbeat(
-            sentAt: processTime(), lease: .milliseconds(Int64(count(999))), groups: GroupSet(bytes: bytes(9)),
+            sentAt: processTime(), lease: .milliseconds(Int64(count(999))), groups: GroupBitSet(bytes: bytes(9)),
             echoedProbe: coin() ? processTime() : nil)
-        let reply = NodeHeartbeatReply(sentAt: processTime(), groups: GroupSet(bytes: bytes(9)), probe: processTime())
+        let reply = NodeHeartbeatReply(sentAt: processTime(), groups: GroupBitSet(bytes: bytes(9)), probe: processTime())
         return [.node(.heartbeat(heartbeat)), .node(.reply(reply))]
     }
 

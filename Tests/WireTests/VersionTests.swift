@@ -29,7 +29,7 @@ import Testing
     }
 
     /// Two nodes of any release speak the first version after a reconnect.
-    @Test(arguments: [false, true]) func everyVersionKeepsReadLeaseFieldsOrDropsTheProbe(isNewest: Bool) throws {
+    @Test(arguments: [false, true]) func readLeaseFieldsRoundTripOrDegradeSafelyInOldWireVersion(isNewest: Bool) throws {
         if isNewest { try greet() }
         var maker = MessageMaker(seed: 1)
         let (from, to, ballot) = (maker.identity(one), maker.identity(two), maker.ballot())
@@ -43,9 +43,9 @@ import Testing
                         ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: Slot(5), sentAt: .zero, lease: .zero, lastAcknowledged: .none,
                         echoedProbe: probe, horizon: horizon)))
         }
-        let grants = NodeReadGrants(lease: .milliseconds(200), groups: GroupSet(bytes: [1]))
+        let grants = NodeReadGrants(lease: .milliseconds(200), groups: GroupBitSet(bytes: [1]))
         let ofNode = NodeHeartbeat(
-            sentAt: maker.processTime(), lease: .zero, groups: GroupSet(bytes: [3]), echoedProbe: nil, readGrants: grants)
+            sentAt: maker.processTime(), lease: .zero, groups: GroupBitSet(bytes: [3]), echoedProbe: nil, readGrants: grants)
         let whole = [section(.handover(Handover(ballot: ballot, leaseHolders: [one, two]))), .node(.heartbeat(ofNode))]
         #expect(try receiver.sections(in: sender.frame(of: whole)) == whole)
         let marked = heartbeat(probe: .zero, horizon: Slot(6))
@@ -73,7 +73,7 @@ import Testing
         #expect(version(of: sender.frame(of: [])) == 3)
     }
 
-    @Test func peerOfTheLastReleaseGetsTheNewestVersion() throws {
+    @Test func peerOnPreviousReleaseIsSentNewestWireVersion() throws {
         try sender.recordHello(FrameCodec(cluster: cluster(), node: two, supportedLevel: .floor).hello, from: two)
         #expect(version(of: sender.frame(of: [])) == 5)
     }
@@ -95,7 +95,7 @@ import Testing
     }
 
     /// Release 0.3.0 switches to version 4 once it has this node's hello, and so may never send a probe in version 3.
-    @Test func version4FrameNamesItsReleaseAndCarriesNoMessages() throws {
+    @Test func version4FrameIsRefusedAsOldRelease() throws {
         try greet()
         let old = FrameCodec(cluster: cluster(), node: one, supportedLevel: FeatureLevel(rawValue: 3))
         var bytes = ByteBuffer()
@@ -137,7 +137,7 @@ import Testing
         #expect(throws: WireError.foreignCluster) { try receiver.frame(datagram: sender.frame(of: [])) }
     }
 
-    @Test func differentMapIdentityIsRefusedIfClusterIdentityIsUnknown() throws {
+    @Test func helloWithOtherMapIDIsRefusedUnlessClusterIDsMatch() throws {
         (receiver.clusterIdentity, receiver.mapIdentity) = (7, 1)
         try greet()
         sender.mapIdentity = 2
@@ -149,7 +149,7 @@ import Testing
     }
 
     /// A directory of release 0.7.0 has no identity.
-    @Test func differentMapGenesisIsRefusedIfANodeLacksMapIdentity() throws {
+    @Test func helloWithOtherMapGenesisIsRefusedIfMapIDIsMissing() throws {
         (receiver.mapIdentity, receiver.mapGenesis, sender.mapGenesis) = (1, 5, 6)
         #expect(throws: WireError.foreignCluster) { try receiver.recordHello(sender.hello, from: one) }
         #expect(throws: WireError.foreignCluster) { try sender.recordHello(receiver.hello, from: two) }
@@ -157,7 +157,7 @@ import Testing
         try greet()
     }
 
-    @Test func peerIsUnconfirmedUntilMapIdentityIsKnownLocally() throws {
+    @Test func peerMayBeForeignUntilLocalMapIDIsKnown() throws {
         (receiver.clusterIdentity, sender.mapIdentity) = (7, 1)
         try greet()
         #expect(receiver.mayBeOfOtherCluster(one) && !sender.mayBeOfOtherCluster(two))

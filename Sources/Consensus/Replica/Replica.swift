@@ -48,7 +48,7 @@ final class Replica {
     private var publishedLeaseTerms: ReadLease.Terms?
     /// How many pauses of the machine, as by a hypervisor, this replica has already reported to its Paxos group.
     private var handledMachinePauseCount: Int = 0
-    private var electionGate: ElectionGate
+    private var electionLimiterClient: ElectionLimiterClient
     private(set) var recentElections = RecentElections()
     /// Once this is set, the replica sends no message, writes nothing and grants no lease, since a new replica may already use its files.
     private(set) var isClosed = false
@@ -59,7 +59,7 @@ final class Replica {
     private var longCommandPacing: LongCommandPacing
     let log: ReplicaLog
     private var chosenEntryBuffer: ChosenEntryBuffer
-    private(set) lazy var reads = ReplicaReads(self, requestTimeout: requestTimeout)
+    private(set) lazy var reads = ReplicaReadHandler(self, requestTimeout: requestTimeout)
     let expiry: KeyExpiry
 
     private var requestsForShardServer: [RequestToShardServer] = []
@@ -78,7 +78,7 @@ final class Replica {
         self.timing = timing
         self.leases = leases
         readLease = ReadLease(leases)
-        self.electionGate = ElectionGate(elections, at: timing.now)
+        self.electionLimiterClient = ElectionLimiterClient(elections, at: timing.now)
         status = group.status
         isWitness = group.isWitness
         startsWithUnknownKeyRange = settings.initialKeyRange != nil && recovered.origin == .empty
@@ -104,7 +104,7 @@ final class Replica {
     /// Stops the replica. It gives up its lease, and deregisters from the node's shared heartbeats and from its `ElectionLimiter`.
     func close() {
         if status.isQuiescent { leases.removeQuiescentGroup(&group) }
-        electionGate.close()
+        electionLimiterClient.close()
         isClosed = true
         readLease.publish(nil)
     }
@@ -121,7 +121,7 @@ final class Replica {
 
     /// Whether the group started empty, and its log does not say yet which keys it serves. The replica answers nothing meanwhile: if the
     /// group replaces one whose data was lost, some keys may have moved to other shards, and it would wrongly report them as absent.
-    var isServedKeyRangeUnknown: Bool { startsWithUnknownKeyRange && status.firstLevel >= .v7 && !table.knowsServedKeyRange }
+    var isServedKeyRangeUnknown: Bool { startsWithUnknownKeyRange && status.initialFeatureLevel >= .v7 && !table.knowsServedKeyRange }
 
     /// Whether the group can take commands: its log has recorded at least the oldest supported feature level, and the shard's key range.
     /// The leader proposes both on its own.
@@ -146,7 +146,7 @@ final class Replica {
     }
 
     private var nodeHasManyHeartbeatingLeaders: Bool {
-        electionGate.limiter.hasManyHeartbeatingLeaders(backoff: leases.timeoutBackoffFactor)
+        electionLimiterClient.limiter.hasManyHeartbeatingLeaders(backoff: leases.timeoutBackoffFactor)
     }
 
     /// Records a heartbeat's round trip. If this node leads many active groups and has lost this lease, its own heartbeats may be what
@@ -159,10 +159,10 @@ final class Replica {
 
     func updateSettings(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {
         if reads == .everywhere { mayHaveGrantedReadLeases = true }
-        if reads != group.settings.reads { step(.readsChanged(reads)) }
+        if reads != group.settings.reads { step(.readModeChanged(reads)) }
         let isLeaderNew = preferredLeader != group.preferredLeader
         group.use(firstMembers: firstMembers, otherNodes: otherNodes, preferredLeader: preferredLeader)
-        if isLeaderNew { step(.wakeWanted) }
+        if isLeaderNew { step(.quiescenceEndWanted) }
     }
 
     /// Brings the lease and the staleness of an idle (quiescent) group up to date. The node's shared heartbeats renew both without telling
@@ -179,7 +179,7 @@ final class Replica {
     private func publishLeaseToOtherEventLoops() {
         var terms: ReadLease.Terms?
         let hasTime = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.knowsTimeForReads
-        if !isClosed, status.readBallot != nil, hasTime, acceptsCommands, let endsAt = groupReadStatus.leaseEnd {
+        if !isClosed, status.ballotForReads != nil, hasTime, acceptsCommands, let endsAt = groupReadStatus.leaseEnd {
             terms = ReadLease.Terms(
                 endsAt: endsAt, chosenUpTo: status.chosenUpTo, lastPossiblyChosenSlot: status.horizon, featureLevel: status.level,
                 groupClockOffset: expiry.clockOffsetFromMonotonic,
@@ -213,7 +213,7 @@ final class Replica {
         guard hasProposalCapacity else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
         extendLeaseForLargeCommand(byteCount: command.count)
-        if status.isQuiescent, SessionCommand.isClockReset(command) { step(.wakeWanted) }
+        if status.isQuiescent, SessionCommand.isClockReset(command) { step(.quiescenceEndWanted) }
         var command = command
         if call == nil {
             guard expiry.tryAddGroupClockTime(to: &command) else { return refuse(.notLeader(nil)) }
@@ -301,7 +301,7 @@ final class Replica {
     // MARK: What reads need to know
 
     /// Whether this replica is a follower that was granted a read lease. This does not check whether the lease has run out.
-    var isReadLeaseHolder: Bool { status.readBallot != nil && status.leads == nil }
+    var isReadLeaseHolder: Bool { status.ballotForReads != nil && status.leads == nil }
 
     /// The table for linearizable reads that bypass the read queue and run on the caller's thread. Nil unless the last published lease
     /// still holds. For an idle group that lease may be outdated, until the next read through the queue publishes the renewed one.
@@ -340,7 +340,7 @@ final class Replica {
         log.handleStorageEvent(event)
         switch event {
         case .ledgerCommitted(let receipt):
-            step(.persisted(receipt))
+            step(.ledgerSynced(receipt))
             endEventLoopIteration()
         case .ledgerEntriesRead(let read, let rows):
             guard let request = log.takePeerRequest(of: read) else { return }
@@ -357,13 +357,13 @@ final class Replica {
             chosenEntryBuffer.markGivenToTable(upTo: snapshot.appliedUpTo)
             step(.snapshotInstalled(snapshot))
             reads.retryReadsOfLockedKeys()
-        case .readsDropped(let count): reads.tableDropped(readCount: count)
+        case .readsDropped(let count): reads.handleDroppedReads(readCount: count)
         case .keyExpiryReported(let report):
             expiry.received(report, isLeader: status.leads != nil)
             publishLeaseToOtherEventLoops()
             timing.scheduleEndOfIteration()
-        case .readsAnswered(let outcomes): reads.tableAnswered(outcomes)
-        case .longReadAnswered(let outcome): reads.tableAnsweredLongRead(outcome)
+        case .readsAnswered(let outcomes): reads.handleTableAnswers(outcomes)
+        case .longReadAnswered(let outcome): reads.handleLongReadResult(outcome)
         case .readThroughLogAnswered(let command): onAnswer(.commandApplied(command, isLeader: status.leads != nil))
         case .longCommandNeedsStep(let isWanted):
             longCommandPacing.tableNeedsNextStep = isWanted
@@ -435,7 +435,7 @@ final class Replica {
         if timing.now >= status.deadline {
             checkForMachinePause()
             if status.hasUnsavedChosenIndex {
-                group.scaleChosenIndexWriteDelay(waitingLedgers: electionGate.limiter.replicasWithUnsavedChosenIndex.replicaCount)
+                group.scaleChosenIndexWriteDelay(waitingLedgers: electionLimiterClient.limiter.replicasWithUnsavedChosenIndex.replicaCount)
             }
             step(.ticked(random: timing.random(), mayCampaign: mayCampaign, hasManyActiveLeaders: nodeHasManyHeartbeatingLeaders))
         }
@@ -447,7 +447,7 @@ final class Replica {
 
     private var mayCampaign: Bool {
         let preferredPeer = group.preferredLeader == group.identity.node ? nil : group.preferredLeader
-        return electionGate.mayCampaign(status, preferredPeer: preferredPeer, at: timing.now)
+        return electionLimiterClient.mayCampaign(status, preferredPeer: preferredPeer, at: timing.now)
     }
 
     /// Tells the group if the machine has been paused since the last check. The monotonic clock stands still during a pause, so leases and
@@ -468,7 +468,7 @@ final class Replica {
         leases.nodeStallMeter.recordActivity(at: now)
         let output = group.step(input, at: now, nodeBackoff: leases.timeoutBackoffFactor, nodeStarvation: leases.starvationBackoffFactor)
         if output.status.isQuiescent { leases.addQuiescentGroup(group) }
-        electionGate.recordStatusChange(from: status, to: output.status, timing)
+        electionLimiterClient.recordStatusChange(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
         readHorizon.update(status) { slot in group.accessWithoutCopying { $0.unchosenEntries(after: slot) } }
@@ -494,7 +494,7 @@ final class Replica {
     private func handleNotice(_ notice: Notice) {
         switch notice {
         case .handsOver:
-            electionGate.limiter.recordHandover(
+            electionLimiterClient.limiter.recordHandover(
                 at: timing.now, backoff: leases.timeoutBackoffFactor, isStarvedOfCPU: leases.starvationBackoffFactor > 1)
         case .leads(let ballot), .follows(_, let ballot):
             recentElections.record(ballot, configuration: group.configuration?.number, at: timing.now)
@@ -511,13 +511,13 @@ final class Replica {
         table.apply(entries)
     }
 
-    var awaitedCompletions: AwaitedCompletions {
-        AwaitedCompletions(status, hasNextWrite: log.hasPendingWrite || proposals.hasProposableCommand, hasGivenTableAllChosenEntries)
+    var awaitedCompletions: CompletionWakeFilter {
+        CompletionWakeFilter(status, hasNextWrite: log.hasPendingWrite || proposals.hasProposableCommand, hasGivenTableAllChosenEntries)
     }
 
     /// Reads log entries for a peer that is behind. If a snapshot is cheaper, the peer is told that the entries have been compacted, so
     /// that it asks for a snapshot.
-    private func serveLogRequest(_ request: LogRequest) {
+    private func serveLogRequest(_ request: PeerLogRequest) {
         // In a group with witnesses, always send the log, even if a snapshot is cheaper. If this replica failed, the peer could be left
         // with only a witness, which has the log but no snapshot. A peer that waits for a snapshot would then be stuck.
         guard !group.hasWitnesses else { return log.readForPeer(request) }
@@ -526,7 +526,7 @@ final class Replica {
         case .sendLogUntilSnapshotSizeIsKnown:
             requestsForShardServer.append(.determineSnapshotSize(atLeast: request.from))
             log.readForPeer(request)
-        case .sendSnapshot: step(.ledgerRead(request, LogRows(entries: [], compactedUpTo: request.from)))
+        case .sendSnapshot: step(.ledgerRead(request, LedgerReadResult(entries: [], compactedUpTo: request.from)))
         }
     }
 }

@@ -6,7 +6,7 @@ import DecreeShardState
 /// What a replica asks its `ShardServer` to do.
 enum RequestToShardServer {
     case reportNotice(Notice)
-    case fetchSnapshot(SnapshotNeed)
+    case fetchSnapshot(RequiredSnapshot)
     /// Asks for the size of a snapshot at this slot or above, to decide whether a peer catches up by log or by snapshot.
     case determineSnapshotSize(atLeast: Slot)
     /// Keys have changed. The value is nil if any key may have changed.

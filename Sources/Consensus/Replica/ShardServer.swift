@@ -25,8 +25,8 @@ package final class ShardServer: CommandExecutor {
     /// callbacks, so it must not deliver queued messages to them.
     private var isHandlingInput: Bool = false
     private let procedurePort: any ProcedurePort
-    private let clientProposals: ClientProposals
-    private let clientQueries: ClientQueries
+    private let clientProposals: ClientProposalHandler
+    private let clientQueries: ClientQueryHandler
     private let scriptWaitLimiter = ReadOnlyScriptWaitLimiter()
     private let keyChangeReporting: KeyChangeReporting
     private let operatorTasks: OperatorTasks
@@ -80,9 +80,9 @@ package final class ShardServer: CommandExecutor {
         backupRequests = BackupRequests(shardName: settings.shard.name, replica, self.snapshotExchange)
         transactionRecovery = TransactionRecovery(
             ownShardName: settings.shard.name, timing: timing, procedureTimeout: settings.cluster.procedureTimeout)
-        clientProposals = ClientProposals(
+        clientProposals = ClientProposalHandler(
             settings, replica, transactionRecovery, procedures: procedures, table: table, messageTransport: messageTransport)
-        clientQueries = ClientQueries(
+        clientQueries = ClientQueryHandler(
             settings, replica, transactionRecovery, backupRequests, keyChangeReporting, localClientPort: shardClient,
             messageTransport: messageTransport)
         operatorTasks = OperatorTasks(
@@ -118,7 +118,7 @@ package final class ShardServer: CommandExecutor {
     private func reportProblem(_ problem: ShardProblem) { onEvent(.problem(problem)) }
 
     /// The kinds of storage result that must wake the event loop. The others can wait until the shard's next input or its next deadline.
-    package var awaitedCompletions: AwaitedCompletions { replica.awaitedCompletions }
+    package var awaitedCompletions: CompletionWakeFilter { replica.awaitedCompletions }
 
     // MARK: Settings, messages, storage events and timers
 
@@ -187,7 +187,7 @@ package final class ShardServer: CommandExecutor {
     }
 
     /// Wakes an idle (quiescent) group, which then sends its own heartbeats again instead of relying on the node's shared ones.
-    package func endQuiescence() { step(.wakeWanted) }
+    package func endQuiescence() { step(.quiescenceEndWanted) }
 
     private func step(_ input: Input) {
         replica.step(input)
@@ -375,7 +375,7 @@ package final class ShardServer: CommandExecutor {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
         publishFeatureLevel()
         if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader {
-            replica.reads.startLocal(query, waitsForLocks: !query.isFromClient) { [weak self] reply in
+            replica.reads.startLocalRead(query, waitsForLocks: !query.isFromClient) { [weak self] reply in
                 // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader
                 // puts the read into the log, where it queues for the locks like a write.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
@@ -399,7 +399,7 @@ package final class ShardServer: CommandExecutor {
             guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReadsToLeader else {
                 return completion(reply)
             }
-            replica.reads.startLocal(query, waitsForLocks: true, completion: completion)
+            replica.reads.startLocalRead(query, waitsForLocks: true, completion: completion)
         }
         timing.scheduleEndOfIteration()
     }
@@ -464,7 +464,7 @@ package final class ShardServer: CommandExecutor {
     // MARK: Moving keys to other shards
 
     private func makeKeySenders() -> KeySenders {
-        let host = KeySenders.ReplicaServices(
+        let host = KeySenders.ReplicaOperations(
             execute: { [unowned self] command, isLocal, completion in
                 // Turn on the table's reports of changed keys before the first read of keys to copy. Otherwise the copy would miss writes
                 // that follow that read.
@@ -478,7 +478,7 @@ package final class ShardServer: CommandExecutor {
             transactionRecovery: transactionRecovery,
             checkMissingRowsForDamage: { [unowned self] in replica.table.checkForDamage($0) },
             isScriptWithExtraTimeRunning: { [unowned self] in
-                replica.proposals.waitQueue.runningScript?.timeLimit?.growth ?? .zero >= .milliseconds(1000)
+                replica.proposals.waitQueue.runningScript?.timeLimit?.extraTime ?? .zero >= .milliseconds(1000)
             })
         return KeySenders(settings, host, timing)
     }

@@ -76,7 +76,7 @@ extension ClusterDescription {
         // Trace each new shard back to a current one, since `next` may be several splits ahead. In `shards`, each one comes after the shard
         // that it is split from.
         var origins = Dictionary(uniqueKeysWithValues: shards.map { ($0.id, $0) })
-        for shard in next.shards where shard.isAdded { origins[shard.id] = shard.with(keys: next.history.firstRange(of: shard)) }
+        for shard in next.shards where shard.isAdded { origins[shard.id] = shard.with(keys: next.history.initialRange(of: shard)) }
         for shard in shards where shard.isAdded { origins[shard.id] = shard }
         for shard in next.shards where origins[shard.id] == nil {
             guard let origin = shard.source.flatMap({ origins[$0] }), origin.keys.contains(shard.keys.lower) else {

@@ -29,7 +29,7 @@ extension ClusterDescription {
         try validateRanges()
         try rules.validateRanges()
         try validateFamilies()
-        guard !history.origins.isEmpty else {
+        guard !history.initialShards.isEmpty else {
             throw ClusterProblem(field: "added", text: "the shards with which the cluster has begun can't stand here")
         }
     }

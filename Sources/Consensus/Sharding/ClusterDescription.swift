@@ -11,7 +11,7 @@ package struct ClusterDescription: Hashable, Sendable {
     /// The shards that no longer have replicas, because they were merged into others or their split was cancelled.
     package let removedShards: [ShardDescription]
     package let history: ShardHistory
-    package let keyOwners: KeyOwners
+    package let keyOwners: KeyToShardIndex
     package let settings: ClusterSettings
     /// The TLS settings. Nil if nothing is encrypted.
     package let encryption: EncryptionSettings?
@@ -32,7 +32,7 @@ package struct ClusterDescription: Hashable, Sendable {
         self.shards = existing
         removedShards = ordered.filter(\.isRemoved)
         history = ShardHistory(ordered)
-        keyOwners = KeyOwners(existing)
+        keyOwners = KeyToShardIndex(existing)
         self.settings = settings
     }
 

@@ -30,7 +30,7 @@ package struct ClusterSettings: Hashable, Sendable {
 
     /// How many chosen slots each replica's log retains for replicas that fall behind. More are retained while a recently connected
     /// follower, or the receiver of a snapshot, needs them.
-    package var logSlots = 65_536
+    package var retainedLogSlots = 65_536
     /// The size limit of each replica's log. Above it, the log keeps only the rows that the replica's own table needs.
     package var logBytesMax = 256 << 20
     /// How many snapshots each replica keeps. The newest ones stay.

@@ -13,7 +13,7 @@ package struct KeyFamilies: Hashable, Sendable {
 
     /// Returns the shortest key at which to split `keys` into halves of roughly equal size, without dividing a family. Nil if there are
     /// fewer than two families.
-    package func middle(of keys: [(key: [UInt8], byteCount: Double)]) -> [UInt8]? {
+    package func balancedSplitKey(of keys: [(key: [UInt8], byteCount: Double)]) -> [UInt8]? {
         let sizes = Dictionary(keys.map { (start(of: $0.key), $0.byteCount) }, uniquingKeysWith: +)
         let families = sizes.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         guard families.count > 1 else { return nil }
@@ -31,7 +31,7 @@ package struct KeyFamilies: Hashable, Sendable {
 
 extension ClusterDescription {
     func validateFamilies() throws(ClusterProblem) {
-        for shard in owners where shard.source != nil && !history.isTarget(shard) {
+        for shard in owners where shard.source != nil && !history.isMergeTarget(shard) {
             let start = settings.families.start(of: shard.keys.lower)
             guard start != shard.keys.lower else { continue }
             throw ClusterProblem(

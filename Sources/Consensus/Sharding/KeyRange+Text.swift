@@ -8,7 +8,7 @@
 extension KeyRange {
     package enum Problem: Error, Hashable, Sendable, CustomStringConvertible {
         case notARange(String)
-        case starInside(String)
+        case wildcardNotAtEnd(String)
         case ambiguous(String)
         case empty(String)
         case badEscape(String)
@@ -16,7 +16,7 @@ extension KeyRange {
         package var description: String {
             switch self {
             case .notARange(let text): "'\(text)' is no range of keys: write a prefix 'x*', a range 'from..to', or '*' for every key"
-            case .starInside(let text): "'\(text)' has a * that is not at its end: write \\x2a for a literal one"
+            case .wildcardNotAtEnd(let text): "'\(text)' has a * that is not at its end: write \\x2a for a literal one"
             case .ambiguous(let text): "'\(text)' can be read in two ways: write \\x2e for a literal dot beside '..'"
             case .empty(let text): "'\(text)' holds no key: what stands before '..' must sort before what stands after it"
             case .badEscape(let text): "'\(text)' has a \\ that does not begin an escape such as \\x2a"
@@ -27,11 +27,11 @@ extension KeyRange {
     package init(text: String) throws(Problem) {
         let bytes = Array(text.utf8)
         if let separatorIndex = Self.separatorIndex(in: bytes) {
-            guard !bytes.contains(UInt8(ascii: "*")) else { throw .starInside(text) }
+            guard !bytes.contains(UInt8(ascii: "*")) else { throw .wildcardNotAtEnd(text) }
             try self.init(from: bytes[..<separatorIndex], to: bytes[(separatorIndex + 2)...], text: text)
         } else {
             guard let last = bytes.last, last == UInt8(ascii: "*") else { throw .notARange(text) }
-            guard !bytes.dropLast().contains(UInt8(ascii: "*")) else { throw .starInside(text) }
+            guard !bytes.dropLast().contains(UInt8(ascii: "*")) else { throw .wildcardNotAtEnd(text) }
             let prefix = try Self.unescaped(bytes.dropLast(), in: text)
             self.init(lower: prefix, upper: Self.successor(ofPrefix: prefix), text: text)
         }

@@ -43,7 +43,7 @@ struct MergeRules {
         guard let target = history[id], id != shard.id else {
             throw ClusterProblem(field: field + ".into", text: "name the shard whose keys come next after '\(shard.keys.text)'")
         }
-        guard let upper = shard.keys.upper, !history.firstRange(of: target).ends(before: upper) else {
+        guard let upper = shard.keys.upper, !history.initialRange(of: target).ends(before: upper) else {
             throw ClusterProblem(
                 field: field + ".into",
                 text: "keys only move to the next shard, where a SCAN comes later: write into: \(shard.name) for \(target.name) instead")
@@ -63,7 +63,7 @@ struct MergeRules {
             if shard.target != nil, line.target != shard.target || !line.keys.hasSameKeys(as: shard.keys) {
                 return "it undoes the merge of \(shard.name): \(keeping), and split the merged shard instead"
             }
-            guard !line.isSplitCancelled, !next.history.firstRange(of: line).hasSameKeys(as: history.firstRange(of: shard)) else {
+            guard !line.isSplitCancelled, !next.history.initialRange(of: line).hasSameKeys(as: history.initialRange(of: shard)) else {
                 continue
             }
             return

@@ -46,7 +46,7 @@ package struct ShardHistory: Hashable, Sendable {
 
     package var hasMerges: Bool { !initialLowerBounds.isEmpty }
 
-    package func isTarget(_ shard: ShardDescription) -> Bool { initialLowerBounds[shard.id] != nil }
+    package func isMergeTarget(_ shard: ShardDescription) -> Bool { initialLowerBounds[shard.id] != nil }
 
     /// The shard and all shards split off it, directly or indirectly. Each comes after its source.
     package func family(of shard: ShardDescription) -> [ShardDescription] {
@@ -60,7 +60,7 @@ package struct ShardHistory: Hashable, Sendable {
     }
 
     /// The keys that a shard has before any split or merge.
-    package func firstRange(of shard: ShardDescription) -> KeyRange {
+    package func initialRange(of shard: ShardDescription) -> KeyRange {
         let uppers = family(of: shard).map(\.keys.upper)
         let upper = uppers.contains(nil) ? nil : uppers.compactMap(\.self).max { $0.lexicographicallyPrecedes($1) }
         return KeyRange(lower: firstKey(of: shard), upper: upper)
@@ -71,7 +71,7 @@ package struct ShardHistory: Hashable, Sendable {
     /// The shards that are split off `shard`. Each has the whole range that it receives, including keys that later splits pass on.
     package func receivers(of shard: ShardDescription) -> [ShardDescription] {
         shards.filter { $0.source == shard.id && !$0.isRemoved }.map { receiver in
-            guard !hasMerges else { return receiver.with(keys: firstRange(of: receiver)) }
+            guard !hasMerges else { return receiver.with(keys: initialRange(of: receiver)) }
             // Extend the range only over adjacent shards, since keys after a gap may go to another shard that is split off the same one.
             let upper = family(of: receiver).reduce(receiver.keys.upper) { $1.keys.lower == $0 ? $1.keys.upper : $0 }
             return receiver.with(keys: KeyRange(lower: receiver.keys.lower, upper: upper))
@@ -79,9 +79,9 @@ package struct ShardHistory: Hashable, Sendable {
     }
 
     /// The shards that were split off `shard`, and later merged and removed. Each has the range that it received in the split.
-    package func removedReceivers(of shard: ShardDescription) -> [ShardDescription] {
+    package func removedSplitShards(of shard: ShardDescription) -> [ShardDescription] {
         guard hasMerges else { return [] }
-        return shards.filter { $0.source == shard.id && $0.isRemoved }.map { $0.with(keys: firstRange(of: $0)) }
+        return shards.filter { $0.source == shard.id && $0.isRemoved }.map { $0.with(keys: initialRange(of: $0)) }
     }
 
     /// The shard into which `shard` is merged, with `keys` set to the range that moves there. Nil if there is no such merge.
@@ -89,7 +89,7 @@ package struct ShardHistory: Hashable, Sendable {
 
     /// The shards and their ranges before any split or merge. Nodes with different cluster files can work together as long as these are
     /// equal, since they then agree on the shard in which each key started.
-    package var originalRanges: [(name: String, text: String)] { originalRangeTexts(of: origins) }
+    package var originalRanges: [(name: String, text: String)] { originalRangeTexts(of: initialShards) }
 
     /// Like `originalRanges`, but for the shards added to a running cluster. A node that does not know such a shard refuses its keys.
     var addedRanges: [(name: String, text: String)] { originalRangeTexts(of: shards.filter(\.isAdded)) }
@@ -97,19 +97,19 @@ package struct ShardHistory: Hashable, Sendable {
     private func originalRangeTexts(of roots: [ShardDescription]) -> [(name: String, text: String)] {
         roots.map { shard in
             let keys = family(of: shard).map(\.keys)
-            guard keys.count > 1 || isTarget(shard) else { return (shard.name, shard.keys.text) }
+            guard keys.count > 1 || isMergeTarget(shard) else { return (shard.name, shard.keys.text) }
             let isWhole = hasMerges || zip(keys, keys.dropFirst()).allSatisfy { $0.upper == $1.lower }
-            return (shard.name, isWhole ? firstRange(of: shard).text : keys.map(\.text).joined(separator: " "))
+            return (shard.name, isWhole ? initialRange(of: shard).text : keys.map(\.text).joined(separator: " "))
         }
     }
 
-    package var origins: [ShardDescription] {
+    package var initialShards: [ShardDescription] {
         shards.filter { $0.source == nil && !$0.isAdded }.sorted { firstKey(of: $0).lexicographicallyPrecedes(firstKey(of: $1)) }
     }
 
     /// The shard whose `Group.genesisChecksum` identifies the cluster. It must be one that the cluster started with. Any of those will do,
     /// as long as all nodes pick the same.
-    package var identifyingShard: ShardID? { origins.map(\.id).min() }
+    package var shardIdentifyingCluster: ShardID? { initialShards.map(\.id).min() }
 
     /// Divides the key space into ascending ranges, such that all keys of a range have passed through the same sequence of shards.
     package var stretches: [RangeRoute] {
@@ -118,7 +118,7 @@ package struct ShardHistory: Hashable, Sendable {
                 RangeRoute(keys: $0.keys, holders: sequence(first: $0) { $0.source.flatMap { self[$0] } }.map(\.id).reversed())
             }
         }
-        let firstRanges = shards.map(firstRange)
+        let firstRanges = shards.map(initialRange)
         let bySource = Dictionary(grouping: shards.indices) { shards[$0].source }
         let bounds = Set<[UInt8]>((firstRanges + shards.map(\.keys)).flatMap { [$0.lower, $0.upper].compactMap(\.self) })
         let lowers = bounds.sorted { $0.lexicographicallyPrecedes($1) }

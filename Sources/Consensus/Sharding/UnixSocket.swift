@@ -13,7 +13,7 @@ package struct UnixSocket: Hashable, Sendable {
         self.mode = mode
     }
 
-    package var modeText: String { String(mode, radix: 8) }
+    package var octalMode: String { String(mode, radix: 8) }
 
     /// Parses octal file permissions. Nil unless they let the owner connect, since a node has to connect to an existing socket file to tell
     /// whether it is stale.

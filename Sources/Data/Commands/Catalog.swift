@@ -15,7 +15,7 @@ package enum Catalog {
     ]
 
     /// Operations shared by hashes, sets and sorted sets.
-    private static let members: [any DataOperation] = [Count(), MemberScan(), RandomMembers(), GetMembers(), RemoveMembers()]
+    private static let memberOperations: [any DataOperation] = [Count(), MemberScan(), RandomMembers(), GetMembers(), RemoveMembers()]
 
     private static let hashes: [any DataOperation] = [
         HashSet(), HashTake(), HashIncrement(), HashIncrementDecimal(), HashAll(), HashInspect(), HashExpire(), HashPersist(),
@@ -42,7 +42,7 @@ package enum Catalog {
         GroupRemove(), ConsumerChange(), GroupRead(), GroupAcknowledge(), GroupPending(), GroupClaim(), GroupClaimNext(), StreamDelete(),
     ]
 
-    private static let dumps: [any DataOperation] = [Dump(), Restore()]
+    private static let dumpOperations: [any DataOperation] = [Dump(), Restore()]
 
     private static let blocking: [any DataOperation] = [AwaitElements(), StopAwaiting(), StreamLastIDs()]
 
@@ -50,7 +50,8 @@ package enum Catalog {
     private static let otherCommands: [DataCommand] = [.get] + DataCommand.keyspace
 
     private static let operations: [any DataOperation] = [
-        strings, bitmaps, hyperLogLogs, keys, members, hashes, sets, sorting, sortedSets, geospatial, lists, streams, dumps, blocking,
+        strings, bitmaps, hyperLogLogs, keys, memberOperations, hashes, sets, sorting, sortedSets, geospatial, lists, streams,
+        dumpOperations, blocking,
     ].flatMap { $0 }
 
     package static let commands: [DataCommand] = otherCommands + operations.flatMap { type(of: $0).commands }
@@ -59,7 +60,7 @@ package enum Catalog {
     package static let variants: [any DataOperation] = operations.flatMap { $0.erasedVariants }
 
     private static let reads: [(any ReadOperation)?] = tableByCode { $0 as? any ReadOperation }
-    private static let writes: [AnyWrite?] = tableByCode { ($0 as? any WriteOperation)?.erased }
+    private static let writes: [AnyWrite?] = tableByCode { ($0 as? any WriteOperation)?.typeErased }
 
     /// Returns the default-initialized operation with this code, from which decoding starts.
     package static func read(_ number: UInt8, isCollection: Bool) -> (any ReadOperation)? { reads[index(number, isCollection)] }

@@ -24,7 +24,7 @@ package enum DumpPayload {
         }
         var chunks = ChunkJoiner()
         try require(try read(bytes, bytesMax: bytesMax) { chunks.add($0) })
-        guard let value = chunks.value, value.isValid else { throw badFormat }
+        guard let value = chunks.value, value.isValid else { throw badFormatError }
         return value
     }
 

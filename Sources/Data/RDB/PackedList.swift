@@ -28,7 +28,7 @@ enum PackedList {
                 let width = [2, 3, 4, 8][Int(first - 0xF1)]
                 items.append(digits(try reader.number(byteCount: width)))
                 byteCount = 1 + width
-            default: throw badFormat
+            default: throw badFormatError
             }
             // Skip the entry's back length, which is for reading backwards. A leading 0 means that an older server wrote its longer form.
             let isShortForm = try reader.byte() != 0
@@ -83,7 +83,7 @@ enum PackedList {
             case 0xF0: items.append(digits(try reader.number(byteCount: 3)))
             case 0xFE: items.append(digits(try reader.number(byteCount: 1)))
             case 0xF1...0xFD: items.append(digits(Int64(first) - 0xF1))
-            default: throw badFormat
+            default: throw badFormatError
             }
         }
     }

@@ -2,7 +2,7 @@
 struct RDBChecksum {
     private(set) var value: UInt64 = 0
 
-    private static let table: [UInt64] = (0..<256 as Range<UInt64>).map { index in
+    private static let lookupTable: [UInt64] = (0..<256 as Range<UInt64>).map { index in
         (0..<8).reduce(index) { sum, _ in sum & 1 == 1 ? sum >> 1 ^ 0x95AC_9329_AC4B_C9B5 : sum >> 1 }
     }
 
@@ -13,7 +13,7 @@ struct RDBChecksum {
     }
 
     mutating func add(_ bytes: ArraySlice<UInt8>) {
-        let table = Self.table
-        value = bytes.reduce(value) { table[Int(UInt8(truncatingIfNeeded: $0) ^ $1)] ^ $0 >> 8 }
+        let lookupTable = Self.lookupTable
+        value = bytes.reduce(value) { lookupTable[Int(UInt8(truncatingIfNeeded: $0) ^ $1)] ^ $0 >> 8 }
     }
 }

@@ -32,10 +32,10 @@ struct ChunkJoiner {
     private var fields: [RDBValue.Field] = []
     private var members: [RDBValue.Member] = []
     private var entries: [WholeStream.Entry] = []
-    private var last: RDBChunk?
+    private var lastChunk: RDBChunk?
 
     mutating func add(_ chunk: RDBChunk) {
-        last = chunk
+        lastChunk = chunk
         switch chunk {
         case .hash(let more): fields += more
         case .set(let more), .list(let more): strings += more
@@ -47,7 +47,7 @@ struct ChunkJoiner {
 
     /// The assembled value; nil for an empty collection.
     var value: RDBValue? {
-        switch last {
+        switch lastChunk {
         case .string(let string): return .string(string)
         case .hash: return .hash(fields)
         case .set: return .set(strings)

@@ -1,9 +1,9 @@
 import DecreeRESP
 import DecreeRows
 
-let badFormat = RequestError("ERR Bad data format")
+let badFormatError = RequestError("ERR Bad data format")
 
-func require(_ condition: Bool) throws { if !condition { throw badFormat } }
+func require(_ condition: Bool) throws { if !condition { throw badFormatError } }
 
 /// Reads the numbers and strings of the RDB format. It throws `RequestError`, and any error of its source.
 struct RDBReader {
@@ -46,7 +46,7 @@ struct RDBReader {
     private mutating func refill(_ count: UInt64, skipping skipped: UInt64 = 0) throws {
         let left = source.map { UInt64($0.byteCount - offset) } ?? 0
         didReadPastEnd = skipped > left || count > left - skipped
-        guard let source, !didReadPastEnd else { throw badFormat }
+        guard let source, !didReadPastEnd else { throw badFormatError }
         let start = offset + Int(skipped)
         unreadBytes = try source.bytes(at: start, count: min(max(Int(count), 256 << 10), source.byteCount - start))[...]
         bufferEndOffset = start + unreadBytes.count
@@ -56,7 +56,7 @@ struct RDBReader {
 
     mutating func byte() throws -> UInt8 {
         if unreadBytes.isEmpty { try refill(1) }
-        guard let byte = unreadBytes.popFirst() else { throw badFormat }
+        guard let byte = unreadBytes.popFirst() else { throw badFormatError }
         return byte
     }
 
@@ -80,7 +80,7 @@ struct RDBReader {
     mutating func bigEndian(byteCount: Int) throws -> UInt64 { try take(byteCount).reduce(0) { $0 << 8 | UInt64($1) } }
 
     mutating func length() throws -> UInt64 {
-        guard case .bytes(let length) = try lengthOrEncoding() else { throw badFormat }
+        guard case .bytes(let length) = try lengthOrEncoding() else { throw badFormatError }
         return length
     }
 
@@ -93,7 +93,7 @@ struct RDBReader {
         case 0x81: return .bytes(try bigEndian(byteCount: 8))
         case 0xC0...0xC2: return .number(1 << (first & 0x3F))
         case 0xC3: return .compressed
-        default: throw badFormat
+        default: throw badFormatError
         }
     }
 

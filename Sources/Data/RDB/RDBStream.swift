@@ -115,11 +115,11 @@ extension RDBReader {
     private static func entries(_ pack: [Bytes], from first: StreamID) throws -> [WholeStream.Entry] {
         var rest = pack[...]
         func text() throws -> Bytes {
-            guard let text = rest.popFirst() else { throw badFormat }
+            guard let text = rest.popFirst() else { throw badFormatError }
             return text
         }
         func number() throws -> Int64 {
-            guard let number = Int64(String(decoding: try text(), as: UTF8.self)) else { throw badFormat }
+            guard let number = Int64(String(decoding: try text(), as: UTF8.self)) else { throw badFormatError }
             return number
         }
         func texts(_ count: Int64) throws -> [Bytes] {
@@ -181,7 +181,7 @@ extension RDBReader {
 
     private mutating func deliveries(from pending: inout [StreamID: WholeStream.Delivery]) throws -> [WholeStream.Delivery] {
         try list { reader in
-            guard let delivery = pending.removeValue(forKey: try reader.rawID()) else { throw badFormat }
+            guard let delivery = pending.removeValue(forKey: try reader.rawID()) else { throw badFormatError }
             return delivery
         }
     }

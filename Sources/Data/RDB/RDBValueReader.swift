@@ -85,7 +85,7 @@ struct RDBValueReader {
     }
 
     private static func member(_ name: Bytes, _ score: Double?) throws -> RDBValue.Member {
-        guard let score, !score.isNaN else { throw badFormat }
+        guard let score, !score.isNaN else { throw badFormatError }
         return RDBValue.Member(name: name, score: Score(score))
     }
 
@@ -100,7 +100,7 @@ struct RDBValueReader {
     private static func field(_ reader: inout RDBReader, after earliestFieldExpiry: Int64) throws -> RDBValue.Field {
         guard earliestFieldExpiry >= 0, let distance = Int64(exactly: try reader.length()), distance - 1 <= .max - earliestFieldExpiry
         else {
-            throw badFormat
+            throw badFormatError
         }
         return try RDBValue.Field(
             name: reader.text(), value: reader.text(), expiresAt: distance == 0 ? 0 : earliestFieldExpiry + (distance - 1))
@@ -130,7 +130,7 @@ extension RDBReader {
             case 3: _ = try take(4)
             case 4: _ = try take(8)
             case 5: _ = try text()
-            default: throw badFormat
+            default: throw badFormatError
             }
         }
     }

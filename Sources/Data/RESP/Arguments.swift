@@ -6,7 +6,7 @@
     @inlinable init(_ all: UnsafeBufferPointer<UnsafeRawBufferPointer>) { self.all = all }
 
     /// Calls `body` with a temporary `Arguments`. The bytes that `argument` returns must stay valid while `body` runs.
-    @inlinable @inline(__always) package static func lend<Result, Failure>(
+    @inlinable @inline(__always) package static func withBorrowed<Result, Failure>(
         count: Int, _ argument: (Int) -> UnsafeRawBufferPointer, to body: (Arguments) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         try withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: count) { (all) throws(Failure) in

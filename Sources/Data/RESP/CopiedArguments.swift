@@ -10,12 +10,12 @@
         self.init(count: words.count, byteCount: words.reduce(0) { $0 + $1.count }) { words[$0].withUnsafeBytes($1) }
     }
 
-    /// Copies `count` arguments of `byteCount` bytes in total. `lend` is called for each index in order, and passes the argument to `copy`.
-    package init(count: Int, byteCount: Int, lend: (_ index: Int, _ copy: (UnsafeRawBufferPointer) -> Void) -> Void) {
+    /// Copies `count` arguments of `byteCount` bytes in total. `withBorrowed` is called for each index in order, and passes the argument to `copy`.
+    package init(count: Int, byteCount: Int, withBorrowed: (_ index: Int, _ copy: (UnsafeRawBufferPointer) -> Void) -> Void) {
         storage = withUnsafeTemporaryAllocation(byteCount: 4 * count + byteCount, alignment: 4) { target in
             var end = 4 * count
             for index in 0..<count {
-                lend(index) { argument in
+                withBorrowed(index) { argument in
                     precondition(argument.count <= target.count - end, "the arguments have the announced size")
                     UnsafeMutableRawBufferPointer(rebasing: target[end...]).copyMemory(from: argument)
                     end += argument.count
@@ -35,7 +35,7 @@
         try storage.withUnsafeBufferPointer { (elements) throws(Failure) in
             let bytes = UnsafeRawBufferPointer(elements)
             func end(_ index: Int) -> Int { index < 0 ? 4 * count : Int(bytes.load(fromByteOffset: 4 * index, as: UInt32.self)) }
-            return try Arguments.lend(count: count, { UnsafeRawBufferPointer(rebasing: bytes[end($0 - 1)..<end($0)]) }, to: body)
+            return try Arguments.withBorrowed(count: count, { UnsafeRawBufferPointer(rebasing: bytes[end($0 - 1)..<end($0)]) }, to: body)
         }
     }
 }

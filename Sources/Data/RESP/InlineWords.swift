@@ -2,7 +2,7 @@
 /// any other character. `'…'` may hold only `\'`. A closing quote ends its word.
 struct InlineWords {
     private(set) var bytes: [UInt8] = []
-    private(set) var spans: [ArgumentSpan] = []
+    private(set) var argumentSpans: [ArgumentSpan] = []
 
     /// Splits a line. Returns nil if its quotes are not balanced.
     init?(_ line: UnsafeRawBufferPointer) {
@@ -20,7 +20,7 @@ struct InlineWords {
                 default: bytes.append(byte)
                 }
             }
-            spans.append(ArgumentSpan(start: UInt32(start), count: UInt32(bytes.count - start)))
+            argumentSpans.append(ArgumentSpan(start: UInt32(start), count: UInt32(bytes.count - start)))
         }
     }
 

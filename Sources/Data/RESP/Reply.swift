@@ -31,7 +31,7 @@ package enum Reply: Hashable, Sendable {
     /// An unsolicited message, or a reply to `SUBSCRIBE` and related commands. RESP2 sends it as an array.
     case push([Reply])
     /// A reply already encoded in the client's RESP version.
-    case written([UInt8])
+    case encoded([UInt8])
 
     package static var ok: Reply { .simple("OK") }
 
@@ -55,7 +55,7 @@ package enum Reply: Hashable, Sendable {
     package var byteCount: Int {
         switch self {
         case .simple(let text), .error(let text), .text(let text), .verbatim(let text), .decimal(let text): text.utf8.count + 16
-        case .bulk(let bytes), .written(let bytes): bytes.count + 16
+        case .bulk(let bytes), .encoded(let bytes): bytes.count + 16
         case .strings(let strings), .stringMap(let strings), .scoredMembers(let strings): 16 + 16 * strings.count + strings.stringByteCount
         case .integer, .null, .nullArray: 16
         case .array(let items), .map(let items), .set(let items), .pairs(let items), .mapOrPairs(let items), .push(let items):

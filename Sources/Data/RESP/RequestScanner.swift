@@ -47,9 +47,9 @@ struct ArgumentSpan: Sendable {
     private var missingBulkCount = 0
     /// How many bytes of an inline command were already searched for a line feed.
     private var searchedByteCount = 0
-    /// An inline command's arguments without their quotes. `spans` then refers to these bytes.
+    /// An inline command's arguments without their quotes. `argumentSpans` then refers to these bytes.
     private var inlineBytes: [UInt8]?
-    private var spans: [ArgumentSpan] = []
+    private var argumentSpans: [ArgumentSpan] = []
     /// The number of bytes parsed so far, from the request's first one. Once the request is complete, this is its length.
     package private(set) var position = 0
 
@@ -94,7 +94,7 @@ struct ArgumentSpan: Sendable {
                 guard bytes[end] == UInt8(ascii: "\r"), bytes[end + 1] == UInt8(ascii: "\n") else {
                     throw ProtocolError(text: "expected CRLF after a bulk string")
                 }
-                spans.append(ArgumentSpan(start: UInt32(position), count: UInt32(length)))
+                argumentSpans.append(ArgumentSpan(start: UInt32(position), count: UInt32(length)))
                 position = end + 2
                 missingBulkCount -= 1
                 stage = missingBulkCount == 0 ? .complete : .bulkHeader
@@ -118,9 +118,12 @@ struct ArgumentSpan: Sendable {
     }
 
     @inline(__always) private func lendArguments(in bytes: UnsafeRawBufferPointer, to body: (Arguments) -> Void) {
-        Arguments.lend(
-            count: spans.count,
-            { UnsafeRawBufferPointer(start: bytes.baseAddress?.advanced(by: Int(spans[$0].start)), count: Int(spans[$0].count)) }, to: body)
+        Arguments.withBorrowed(
+            count: argumentSpans.count,
+            {
+                UnsafeRawBufferPointer(
+                    start: bytes.baseAddress?.advanced(by: Int(argumentSpans[$0].start)), count: Int(argumentSpans[$0].count))
+            }, to: body)
     }
 
     package mutating func reset() {
@@ -129,7 +132,7 @@ struct ArgumentSpan: Sendable {
         searchedByteCount = 0
         inlineBytes = nil
         position = 0
-        spans.removeAll(keepingCapacity: spans.count <= 64)
+        argumentSpans.removeAll(keepingCapacity: argumentSpans.count <= 64)
     }
 
     /// Parses the count or length after the type byte at `position`, and consumes its CRLF. Returns nil if the line is incomplete.
@@ -186,9 +189,9 @@ struct ArgumentSpan: Sendable {
         let hasReturn = end > 0 && bytes[end - 1] == UInt8(ascii: "\r")
         let line = UnsafeRawBufferPointer(rebasing: bytes[..<(hasReturn ? end - 1 : end)])
         guard let words = InlineWords(line) else { throw ProtocolError(text: "unbalanced quotes in request") }
-        if words.spans.isEmpty { return .empty }
+        if words.argumentSpans.isEmpty { return .empty }
         inlineBytes = words.bytes
-        spans = words.spans
+        argumentSpans = words.argumentSpans
         stage = .complete
         return .request
     }

@@ -2,15 +2,15 @@
 /// would cost more than reading them from the table.
 package struct StringList: RandomAccessCollection, Sendable {
     private enum Storage {
-        case separate([[UInt8]?])
-        /// All strings, concatenated in `bytes`. `ends` holds the offset at which each one ends.
-        case packed(bytes: [UInt8], ends: [Int])
+        case unpacked([[UInt8]?])
+        /// All strings, concatenated in `bytes`. `endOffsets` holds the offset at which each one ends.
+        case packed(bytes: [UInt8], endOffsets: [Int])
     }
 
     private let storage: Storage
 
     /// Wraps the strings without copying them.
-    package init(_ strings: [[UInt8]?]) { storage = .separate(strings) }
+    package init(_ strings: [[UInt8]?]) { storage = .unpacked(strings) }
 
     private init(storage: Storage) { self.storage = storage }
 
@@ -18,15 +18,15 @@ package struct StringList: RandomAccessCollection, Sendable {
 
     package var endIndex: Int {
         switch storage {
-        case .separate(let strings): strings.count
-        case .packed(_, let ends): ends.count
+        case .unpacked(let strings): strings.count
+        case .packed(_, let endOffsets): endOffsets.count
         }
     }
 
     /// The sum of the strings' lengths.
     package var stringByteCount: Int {
         switch storage {
-        case .separate(let strings): strings.reduce(0) { $0 + ($1?.count ?? 0) }
+        case .unpacked(let strings): strings.reduce(0) { $0 + ($1?.count ?? 0) }
         case .packed(let bytes, _): bytes.count
         }
     }
@@ -34,20 +34,20 @@ package struct StringList: RandomAccessCollection, Sendable {
     /// Returns a string, copying it if it is packed. `forEachInPlace` avoids the copy.
     package subscript(index: Int) -> [UInt8]? {
         switch storage {
-        case .separate(let strings): strings[index]
-        case .packed(let bytes, let ends): [UInt8](bytes[(index == 0 ? 0 : ends[index - 1])..<ends[index]])
+        case .unpacked(let strings): strings[index]
+        case .packed(let bytes, let endOffsets): [UInt8](bytes[(index == 0 ? 0 : endOffsets[index - 1])..<endOffsets[index]])
         }
     }
 
     /// Passes each string to `body`, or nil for a null. The bytes are valid only during that call.
     @inline(__always) package func forEachInPlace(_ body: (UnsafeRawBufferPointer?) -> Void) {
         switch storage {
-        case .separate(let strings):
+        case .unpacked(let strings):
             for string in strings { if let string { string.withUnsafeBytes { body($0) } } else { body(nil) } }
-        case .packed(let bytes, let ends):
+        case .packed(let bytes, let endOffsets):
             bytes.withUnsafeBytes { bytes in
                 var start = 0
-                for end in ends { body(UnsafeRawBufferPointer(rebasing: bytes[exchange(&start, with: end)..<end])) }
+                for end in endOffsets { body(UnsafeRawBufferPointer(rebasing: bytes[exchange(&start, with: end)..<end])) }
             }
         }
     }
@@ -75,43 +75,43 @@ package struct StringList: RandomAccessCollection, Sendable {
 
         private let expectedCount: Int
         private var bytes: [UInt8] = []
-        private var ends: [Int] = []
+        private var endOffsets: [Int] = []
         /// The strings that follow the packed ones.
-        private var separate: [[UInt8]?] = []
+        private var unpacked: [[UInt8]?] = []
 
         package init(expecting count: Int = 0) {
             expectedCount = Swift.min(count, Self.reservedBytesMax / MemoryLayout<Int>.stride)
             guard count > 0 else { return }
-            ends.reserveCapacity(Swift.min(count, Self.sampleCount))
+            endOffsets.reserveCapacity(Swift.min(count, Self.sampleCount))
             bytes.reserveCapacity(Swift.min(count, Self.sampleCount) * Self.expectedStringBytes)
         }
 
-        package var count: Int { ends.count + separate.count }
+        package var count: Int { endOffsets.count + unpacked.count }
 
         package var list: StringList {
-            let packed = StringList(storage: .packed(bytes: bytes, ends: ends))
-            return separate.isEmpty ? packed : StringList(Array(packed) + separate)
+            let packed = StringList(storage: .packed(bytes: bytes, endOffsets: endOffsets))
+            return unpacked.isEmpty ? packed : StringList(Array(packed) + unpacked)
         }
 
         package mutating func append(copying string: UnsafeRawBufferPointer) {
-            guard canPack(string.count) else { return separate.append([UInt8](string)) }
+            guard canPack(string.count) else { return unpacked.append([UInt8](string)) }
             bytes.append(contentsOf: string)
-            ends.append(bytes.count)
-            if ends.count == Self.sampleCount { reserveForExpectedCount() }
+            endOffsets.append(bytes.count)
+            if endOffsets.count == Self.sampleCount { reserveForExpectedCount() }
         }
 
         package mutating func append(_ string: [UInt8]?) {
-            guard let string, canPack(string.count) else { return separate.append(string) }
+            guard let string, canPack(string.count) else { return unpacked.append(string) }
             string.withUnsafeBytes { append(copying: $0) }
         }
 
         /// Reserves the estimated capacity. Growing by doubling would cause twice the page faults, a large cost for a long answer.
         private mutating func reserveForExpectedCount() {
-            ends.reserveCapacity(expectedCount)
+            endOffsets.reserveCapacity(expectedCount)
             bytes.reserveCapacity(Swift.min(bytes.count * expectedCount / Self.sampleCount / 4 * 5, Self.reservedBytesMax))
         }
 
-        private func canPack(_ byteCount: Int) -> Bool { separate.isEmpty && byteCount <= Self.packedStringBytesMax }
+        private func canPack(_ byteCount: Int) -> Bool { unpacked.isEmpty && byteCount <= Self.packedStringBytesMax }
     }
 }
 

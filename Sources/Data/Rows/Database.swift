@@ -20,13 +20,13 @@ package struct Database: Hashable, Sendable {
     }
 
     /// The start of a database suffix. No UTF-8 text contains it, because of the 0xFF. The leading 0 hides the suffix in SQLite's shell.
-    private static let marker: [UInt8] = [0x00, 0xFF, 0x64, 0x62, 0xFF]
+    private static let suffixMarker: [UInt8] = [0x00, 0xFF, 0x64, 0x62, 0xFF]
 
-    private static let suffixLength: Int = marker.count + 1
+    private static let suffixLength: Int = suffixMarker.count + 1
 
     /// Returns the database number if the key's first `end` bytes end with the marker and a number.
     private static func numberInSuffix(of key: [UInt8], end: Int) -> UInt8? {
-        guard end > 0, key[end - 1] < count, end >= suffixLength, key[(end - suffixLength)..<(end - 1)].elementsEqual(marker) else {
+        guard end > 0, key[end - 1] < count, end >= suffixLength, key[(end - suffixLength)..<(end - 1)].elementsEqual(suffixMarker) else {
             return nil
         }
         return key[end - 1]
@@ -48,7 +48,9 @@ package struct Database: Hashable, Sendable {
     package init(of key: [UInt8]) { self.init(number: Self.numberInSuffix(of: key, end: key.count) ?? 0) }
 
     /// Converts a client's key to its stored form.
-    package func stored(_ name: [UInt8]) -> [UInt8] { number == 0 && !Self.hasDatabaseSuffix(name) ? name : name + Self.marker + [number] }
+    package func stored(_ name: [UInt8]) -> [UInt8] {
+        number == 0 && !Self.hasDatabaseSuffix(name) ? name : name + Self.suffixMarker + [number]
+    }
 
     /// Converts a stored key back to the client's key.
     package static func name(of key: [UInt8]) -> [UInt8] { hasDatabaseSuffix(key) ? Array(key.dropLast(suffixLength)) : key }

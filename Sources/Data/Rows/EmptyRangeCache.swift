@@ -17,7 +17,7 @@ final class EmptyRangeCache {
     }
 
     /// Returns `range` without the parts at its ends that are known to be empty.
-    func narrowed(_ range: ElementRange, of collection: UInt64) -> ElementRange {
+    func withoutGaps(_ range: ElementRange, of collection: UInt64) -> ElementRange {
         var range = range
         for gap in gaps[collection] ?? [] {
             if !range.lower.precedes(gap.lower), range.lower.precedes(gap.upper) { range.lower = gap.upper }
@@ -30,12 +30,12 @@ final class EmptyRangeCache {
     func recordGap(before subkey: [UInt8], in range: ElementRange, of collection: UInt64) {
         guard Self.start(of: range).count == 1 else { return }
         gaps[collection]?.removeAll { $0.isReversed == range.isReversed && Self.start(of: $0) == Self.start(of: range) }
-        gaps[collection, default: []].append(Self.part(of: range, before: subkey))
+        gaps[collection, default: []].append(Self.subrange(of: range, before: subkey))
     }
 
     func recordInsertion(_ subkey: [UInt8], of collection: UInt64) {
         gaps[collection] = gaps[collection]?.map { gap in
-            !subkey.precedes(gap.lower) && subkey.precedes(gap.upper) ? Self.part(of: gap, before: subkey) : gap
+            !subkey.precedes(gap.lower) && subkey.precedes(gap.upper) ? Self.subrange(of: gap, before: subkey) : gap
         }
     }
 
@@ -43,7 +43,7 @@ final class EmptyRangeCache {
 
     private static func start(of range: ElementRange) -> [UInt8] { range.isReversed ? range.upper : range.lower }
 
-    private static func part(of range: ElementRange, before subkey: [UInt8]) -> ElementRange {
+    private static func subrange(of range: ElementRange, before subkey: [UInt8]) -> ElementRange {
         range.isReversed ? ElementRange(from: subkey + [0], to: range.upper, isReversed: true) : ElementRange(from: range.lower, to: subkey)
     }
 }

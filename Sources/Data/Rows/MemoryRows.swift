@@ -16,11 +16,11 @@ package struct MemoryRows: Rows, Sendable {
     /// The rows, in ascending order of id.
     package private(set) var rows: [Row] = []
     package private(set) var largestID: UInt64 = 0
-    package private(set) var others = OtherDatabaseKeyCounts()
+    package private(set) var otherDatabaseCounts = OtherDatabaseKeyCounts()
     /// Each key's row id. Never iterate over this dictionary: its order changes from run to run.
     private var rowIDsByKey: [[UInt8]: UInt64] = [:]
     private var elements: [UInt64: SortedMap] = [:]
-    private var flushed = FlushedRows()
+    private var flushedRows = FlushedRows()
 
     package init() {}
 
@@ -36,7 +36,7 @@ package struct MemoryRows: Rows, Sendable {
 
     package mutating func clearTime() { time = 0 }
 
-    package mutating func hide(_ flushed: FlushedRows) { self.flushed = flushed }
+    package mutating func hideFlushedRows(_ flushedRows: FlushedRows) { self.flushedRows = flushedRows }
 
     package func value(of key: [UInt8]) throws -> [UInt8]? {
         guard let row = liveRow(key) else { return nil }
@@ -71,7 +71,7 @@ package struct MemoryRows: Rows, Sendable {
         }
         let (value, expiresAt) = content.row(expiresAt: keyExpiresAt)
         largestID += 1
-        others.add(1, of: key)
+        otherDatabaseCounts.add(1, of: key)
         rowIDsByKey[key] = largestID
         rows.append(
             Row(id: largestID, key: key, value: value.bytes, kind: kind, createdSlot: slot, modifiedSlot: slot, expiresAt: expiresAt))
@@ -85,7 +85,7 @@ package struct MemoryRows: Rows, Sendable {
 
     private mutating func removeRow(_ key: [UInt8], _ index: Int) -> Bool {
         let existed = !isExpiredOrFlushed(rows[index])
-        others.add(-1, of: key)
+        otherDatabaseCounts.add(-1, of: key)
         rowIDsByKey[key] = nil
         rows.remove(at: index)
         return existed
@@ -95,13 +95,13 @@ package struct MemoryRows: Rows, Sendable {
         elements = [:]
         rowIDsByKey = [:]
         rows = []
-        others = OtherDatabaseKeyCounts()
+        otherDatabaseCounts = OtherDatabaseKeyCounts()
     }
 
     private func liveRow(_ key: [UInt8]) -> Row? { row(of: key).flatMap { isExpiredOrFlushed($0) ? nil : $0 } }
 
     private func isExpiredOrFlushed(_ row: Row) -> Bool {
-        hasExpiryPassed(row.keyExpiresAt, at: time) || flushed.contains(row.id, of: row.key)
+        hasExpiryPassed(row.keyExpiresAt, at: time) || flushedRows.contains(row.id, of: row.key)
     }
 
     package func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: [UInt8])] {
@@ -176,7 +176,7 @@ extension MemoryRows {
 
     package mutating func removeElement(at subkey: [UInt8], of collection: UInt64) { elements[collection]?.removeValue(for: subkey) }
 
-    package mutating func release(_ key: [UInt8]) {
+    package mutating func removeKeepingElements(_ key: [UInt8]) {
         if let index = self.index(of: key) { _ = removeRow(key, index) }
     }
 

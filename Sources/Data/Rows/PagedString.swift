@@ -3,7 +3,7 @@ import DecreeHashing
 /// A long string, split into copy-on-write pages. Changing a shared string copies only one page and two short arrays.
 package struct PagedString: Sendable {
     /// What restores a string from a later version of it: the old contents of the blocks that have changed.
-    package struct Undo: Sendable {
+    package struct ReverseDelta: Sendable {
         fileprivate let count: Int
         fileprivate var offsets: [Int] = []
         /// The old bytes of the blocks at `offsets`, concatenated. Only the last block may be short.
@@ -29,7 +29,7 @@ package struct PagedString: Sendable {
     private static let blockBytes: Int = 128
 
     /// The pages, in groups of `pagesPerGroup`. All groups and pages but the last are full.
-    private var groups: [[Bytes]] = []
+    private var pageGroups: [[Bytes]] = []
     package private(set) var count: Int = 0
     /// The hash of the string (`StringValue.digest`), updated on each write.
     private(set) var digest: UInt64 = 0
@@ -48,13 +48,13 @@ package struct PagedString: Sendable {
     /// The page that holds this position, and where the page starts.
     func page(at offset: Int) -> (start: Int, bytes: Bytes) {
         let number = offset / Self.pageBytes
-        return (number * Self.pageBytes, groups[number / Self.pagesPerGroup][number % Self.pagesPerGroup])
+        return (number * Self.pageBytes, pageGroups[number / Self.pagesPerGroup][number % Self.pagesPerGroup])
     }
 
     /// Returns the same checksum as `Checksum.of` for the whole string.
     package func checksum(seed: UInt64) -> UInt64 {
         var sum: (state: UInt64, tail: UInt64) = (Checksum.begin(seed: seed), 0)
-        for page in groups.joined() { sum = page.withUnsafeBytes { Checksum.words(of: $0, sum.state) } }
+        for page in pageGroups.joined() { sum = page.withUnsafeBytes { Checksum.words(of: $0, sum.state) } }
         return Checksum.finish(sum.state, sum.tail, UInt64(count))
     }
 
@@ -71,10 +71,10 @@ package struct PagedString: Sendable {
     }
 
     /// Returns what is needed to restore this string from `later`. Pages that both strings share are skipped.
-    package func undo(from later: PagedString) -> Undo {
-        var undo = Undo(count: count)
-        for (group, pages) in groups.enumerated() {
-            let laterPages = group < later.groups.count ? later.groups[group] : []
+    package func undo(from later: PagedString) -> ReverseDelta {
+        var undo = ReverseDelta(count: count)
+        for (group, pages) in pageGroups.enumerated() {
+            let laterPages = group < later.pageGroups.count ? later.pageGroups[group] : []
             guard !pages.sharesStorage(with: laterPages) else { continue }
             for index in pages.indices where index >= laterPages.count || !pages[index].sharesStorage(with: laterPages[index]) {
                 let offset = (group * Self.pagesPerGroup + index) * Self.pageBytes
@@ -86,9 +86,9 @@ package struct PagedString: Sendable {
 
     private mutating func write(_ part: ArraySlice<UInt8>, inPage number: Int, at start: Int) {
         let (group, index): (Int, Int) = number.quotientAndRemainder(dividingBy: Self.pagesPerGroup)
-        if group == groups.count { groups.append([]) }
-        if index == groups[group].count { groups[group].append([]) }
-        var page = exchange(&groups[group][index], with: [])
+        if group == pageGroups.count { pageGroups.append([]) }
+        if index == pageGroups[group].count { pageGroups[group].append([]) }
+        var page = exchange(&pageGroups[group][index], with: [])
         let end = start + part.count
         let first = start / Self.blockBytes * Self.blockBytes
         let blocks = first..<(end + Self.blockBytes - 1) / Self.blockBytes * Self.blockBytes
@@ -97,10 +97,10 @@ package struct PagedString: Sendable {
         page.reserveCapacity(Self.pageBytes)
         page.replaceSubrange(start..<min(end, page.count), with: part)
         digest &+= Self.digest(of: page[blocks.clamped(to: page.indices)], at: number * Self.pageBytes + first)
-        groups[group][index] = page
+        pageGroups[group][index] = page
     }
 
-    private static func addBlocks(of page: Bytes, at offset: Int, unlike later: Bytes, to undo: inout Undo) {
+    private static func addBlocks(of page: Bytes, at offset: Int, unlike later: Bytes, to undo: inout ReverseDelta) {
         page.withUnsafeBytes { page in
             later.withUnsafeBytes { later in
                 for start in stride(from: 0, to: page.count, by: blockBytes) where !haveSameBlock(page, later, at: start) {

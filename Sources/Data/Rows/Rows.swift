@@ -35,7 +35,7 @@ package protocol ReadableRows {
     /// The number of keys, including expired ones that are not removed yet.
     var count: UInt64 { get }
     /// The number of keys in each database except database 0. Like `count`, it includes expired keys.
-    var others: OtherDatabaseKeyCounts { get }
+    var otherDatabaseCounts: OtherDatabaseKeyCounts { get }
     /// The counts of keys with TTLs, without staged changes. An implementation that can't list its keys returns zeros.
     var ttlCounts: TTLCounts { get }
     /// The largest row id ever assigned. It never decreases, so that ids are the same on every replica.
@@ -47,12 +47,12 @@ package protocol ReadableRows {
     /// The first elements of the range, at most `limit`.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
     /// Checks that the work limit allows reading `elementCount` elements, so that a long read fails before it starts instead of halfway.
-    func announceRead(elementCount: UInt64) throws(TooMuchWork)
+    func checkReadFitsLimit(elementCount: UInt64) throws(TooMuchWork)
     /// Passes each element of the range to `body` without copying it, until `body` returns false. `body` must not read the rows. Returns
     /// false, without calling `body`, if these rows do not support this. The caller then uses `elements`.
     func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool
     /// Returns the first element of a range in a sorted set's rank index. The SQLite table caches these lookups: every write repeats them.
-    func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element?
+    func firstRankIndexElement(in range: ElementRange, of collection: UInt64) throws -> Element?
     /// Whether a `WorkLimit` may be counting the calls to these rows. If so, a write must not skip any call as an optimization: the count
     /// decides where the write's steps end, and that must be the same on every replica.
     var isWorkCounted: Bool { get }
@@ -81,27 +81,27 @@ package protocol Rows: ReadableRows {
     /// Removes the rows of one database. Without `usesIndex` it scans the keys of all databases, which counts as work.
     mutating func removeAll(in database: Database, usesIndex: Bool) throws
     /// Makes the rows in `flushed` count as absent. Each call replaces the previous call's rows.
-    mutating func hide(_ flushed: FlushedRows)
+    mutating func hideFlushedRows(_ flushed: FlushedRows)
 
     /// Writes a collection's row, like the `put` for strings. If the key exists, it must already hold this collection.
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws
     mutating func putElement(_ value: [UInt8], at subkey: [UInt8], of collection: UInt64) throws
     mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws
     /// Removes a collection's row but keeps its elements, so that another key can take them over.
-    mutating func release(_ key: [UInt8]) throws
-    /// Removes the elements of a collection whose row `release` has removed.
+    mutating func removeKeepingElements(_ key: [UInt8]) throws
+    /// Removes the elements of a collection whose row `removeKeepingElements` has removed.
     mutating func removeElements(of collection: Collection)
     /// Reserves the id for a collection whose key is written later.
     mutating func reserveCollectionID() -> UInt64
     /// Counts the expired fields that a write removed, or a key that it removed by setting a past expiry. The table itself counts the
     /// expired rows that it removes.
-    mutating func note(expired: ExpiredCounts)
+    mutating func recordRemovals(expired: ExpiredCounts)
     /// Whether a tool is replaying a log on these rows, and wants to inspect them before each write.
     var isTraced: Bool { get }
 }
 
 extension Rows {
-    package mutating func note(expired: ExpiredCounts) {}
+    package mutating func recordRemovals(expired: ExpiredCounts) {}
     package var isTraced: Bool { false }
 
     /// Sets the rows' time. Unlike `advance`, it may move the time back.
@@ -181,7 +181,7 @@ extension ReadableRows {
 
     package var isWorkCounted: Bool { true }
 
-    package func announceRead(elementCount: UInt64) throws(TooMuchWork) {}
+    package func checkReadFitsLimit(elementCount: UInt64) throws(TooMuchWork) {}
 
     package func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool { false }
 
@@ -189,7 +189,7 @@ extension ReadableRows {
 
     package func string(of key: Key, reading byteCount: Int) throws -> StringValue? { try value(of: key).map { .flat($0) } }
 
-    package func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
+    package func firstRankIndexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
         try elements(in: range, of: collection, limit: 1).first
     }
 
@@ -199,7 +199,7 @@ extension ReadableRows {
     }
 
     package func size(of database: Database) -> UInt64 {
-        database == .first ? count &- UInt64(bitPattern: others.total) : UInt64(bitPattern: others[database])
+        database == .first ? count &- UInt64(bitPattern: otherDatabaseCounts.total) : UInt64(bitPattern: otherDatabaseCounts[database])
     }
 
     /// Returns the content of a key whose `state` is already known. `byteCount` is as for `string`.

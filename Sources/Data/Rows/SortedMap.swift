@@ -45,7 +45,7 @@ package struct SortedMap: Sendable {
         }
 
         /// Removes and returns the entries from `offset` on.
-        mutating func removeRest(from offset: Int) -> Block {
+        mutating func removeSuffix(from offset: Int) -> Block {
             let restPrefixes = Array(sortPrefixes[offset...])
             sortPrefixes.removeLast(restPrefixes.count)
             // Move the entries instead of copying them. A copy would retain each key and value, and most of those are not in the CPU cache.
@@ -129,7 +129,7 @@ package struct SortedMap: Sendable {
     /// Splits a full block in half. Keys often arrive in order, so if the new key is the last one, only it moves to the new block.
     private mutating func split(_ block: Int, at offset: Int) {
         let count = blocks[block].entries.count
-        blocks.insert(blocks[block].removeRest(from: offset == count - 1 ? offset : count / 2), at: block + 1)
+        blocks.insert(blocks[block].removeSuffix(from: offset == count - 1 ? offset : count / 2), at: block + 1)
         lastSortPrefixes.insert(0, at: block)
         updateLastSortPrefix(of: block)
     }

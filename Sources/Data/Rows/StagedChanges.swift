@@ -37,12 +37,16 @@ package struct StagedChanges: Sendable {
 
     package func commit(to table: inout some Rows, slot: UInt64) throws {
         if isCleared { table.removeAll() }
-        if !expired.isEmpty { table.note(expired: expired) }
+        if !expired.isEmpty { table.recordRemovals(expired: expired) }
         for change in rows {
             if change.removesOldRow {
                 // For a collection, remove only the key's row, since a rename may have given its elements to another key.
                 // `removedCollections` covers the elements.
-                if try table.state(of: change.key)?.kind == nil { _ = try table.remove(change.key) } else { try table.release(change.key) }
+                if try table.state(of: change.key)?.kind == nil {
+                    _ = try table.remove(change.key)
+                } else {
+                    try table.removeKeepingElements(change.key)
+                }
             }
             if let row = change.row { try write(row, at: change.key, to: &table, slot) }
         }

@@ -11,7 +11,7 @@ package struct StagedRows: Rows {
     /// Like `addedKeyCount`, for each database except database 0.
     private var addedOtherDatabaseCounts = OtherDatabaseKeyCounts()
     /// The ranges known to be empty. Copies of this value share the cache until one of them changes an element.
-    private var gaps: EmptyRangeCache?
+    private var emptyRanges: EmptyRangeCache?
     private var removalCount: Int = 0
 
     /// `time` is the time that commands see. It may be earlier than the base's time, provided that no key they read expired in between.
@@ -25,7 +25,9 @@ package struct StagedRows: Rows {
     package var time: UInt64
     package var isCleared: Bool { changes.isCleared }
     package var count: UInt64 { UInt64(clamping: (isCleared ? 0 : Int64(clamping: base.count)) + addedKeyCount) }
-    package var others: OtherDatabaseKeyCounts { isCleared ? addedOtherDatabaseCounts : base.others + addedOtherDatabaseCounts }
+    package var otherDatabaseCounts: OtherDatabaseKeyCounts {
+        isCleared ? addedOtherDatabaseCounts : base.otherDatabaseCounts + addedOtherDatabaseCounts
+    }
     package var ttlCounts: TTLCounts { isCleared ? TTLCounts() : base.ttlCounts }
     package var largestID: UInt64 { base.largestID }
     package var isWorkCounted: Bool { limit != nil || base.isWorkCounted }
@@ -34,9 +36,9 @@ package struct StagedRows: Rows {
     package mutating func advance(to time: UInt64) {}
     package mutating func clearTime() {}
     /// Does nothing, since a flush that runs in steps never runs on staged rows.
-    package mutating func hide(_ flushed: FlushedRows) {}
+    package mutating func hideFlushedRows(_ flushed: FlushedRows) {}
 
-    package mutating func note(expired: ExpiredCounts) { changes.expired.add(expired) }
+    package mutating func recordRemovals(expired: ExpiredCounts) { changes.expired.add(expired) }
 
     package func value(of key: [UInt8]) throws -> [UInt8]? {
         guard let index = changes.index(of: key) else {
@@ -191,11 +193,11 @@ extension StagedRows {
     }
 
     package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        let rest = gaps?.narrowed(range, of: collection) ?? range
+        let rest = emptyRanges?.withoutGaps(range, of: collection) ?? range
         let found = try LayeredElements(changes.elements[collection].map { [$0] } ?? []).elements(in: rest, limit: limit) { range, limit in
             collection >= StagedChanges.firstTemporaryID ? [] : try base.elements(in: range, of: collection, limit: limit)
         }
-        if let gaps, let first = found.first { gaps.recordGap(before: first.subkey, in: range, of: collection) }
+        if let emptyRanges, let first = found.first { emptyRanges.recordGap(before: first.subkey, in: range, of: collection) }
         try self.limit?.spend(found.reduce(Work.lookUp) { $0 + Work.ofReading($1) })
         return found
     }
@@ -210,7 +212,7 @@ extension StagedRows {
         if changes.elements.isEmpty { changes.elements.reserveCapacity(3) }
         changes.elements[collection, default: SortedMap()].update(value, for: subkey)
         copyGapsIfShared()
-        gaps?.recordInsertion(subkey, of: collection)
+        emptyRanges?.recordInsertion(subkey, of: collection)
     }
 
     package mutating func removeElement(at subkey: [UInt8], of collection: UInt64) throws {
@@ -220,12 +222,14 @@ extension StagedRows {
         removalCount += 1
         // Don't cache empty ranges if the base is staged too. The base may count each read as work, and that count must be the same in
         // every release.
-        if removalCount == EmptyRangeCache.removalsMin, type(of: base) != StagedRows.self { gaps = EmptyRangeCache() }
+        if removalCount == EmptyRangeCache.removalsMin, type(of: base) != StagedRows.self { emptyRanges = EmptyRangeCache() }
     }
 
-    private mutating func copyGapsIfShared() { if gaps != nil, !isKnownUniquelyReferenced(&gaps) { gaps = gaps?.copy() } }
+    private mutating func copyGapsIfShared() {
+        if emptyRanges != nil, !isKnownUniquelyReferenced(&emptyRanges) { emptyRanges = emptyRanges?.copy() }
+    }
 
-    package mutating func release(_ key: [UInt8]) throws {
+    package mutating func removeKeepingElements(_ key: [UInt8]) throws {
         guard try state(of: key) != nil else { return }
         addToKeyCount(-1, key)
         changes.record(key, nil, removesOldRow: true)
@@ -234,7 +238,7 @@ extension StagedRows {
     package mutating func removeElements(of collection: Collection) {
         changes.elements[collection.id] = nil
         copyGapsIfShared()
-        gaps?.removeGaps(collection.id)
+        emptyRanges?.removeGaps(collection.id)
         if collection.id < StagedChanges.firstTemporaryID { changes.removedCollections.append(collection) }
     }
 }

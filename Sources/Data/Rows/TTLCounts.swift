@@ -35,10 +35,10 @@ package struct TTLCounts: Hashable, Sendable {
         }
     }
 
-    private static let zeros: [Entry] = Array(repeating: Entry(), count: Database.count)
+    private static let emptyEntries: [Entry] = Array(repeating: Entry(), count: Database.count)
 
     /// The counts of each database, indexed by its number.
-    private var entries: [Entry] = TTLCounts.zeros
+    private var entries: [Entry] = TTLCounts.emptyEntries
 
     package init() {}
 

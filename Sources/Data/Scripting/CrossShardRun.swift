@@ -42,7 +42,7 @@ struct CrossShardRun {
             guard var pop = command.operation as? any PopOperation, !pop.mayAnswerManyElements else { return nil }
             guard let key = pop.source(of: outcomes[index]) else { continue }
             pop.keys = [key]
-            writes.append(pop.erased)
+            writes.append(pop.typeErased)
             if whole.isBatch { positions.append(whole.positions[index]) }
         }
         return CrossShardResult(outcome: outcome, writes: writes, positions: positions)
@@ -69,13 +69,13 @@ extension StagedRows {
     func effects(of writes: [any WriteOperation], over readSet: ProcedureReadSet) throws -> [AnyWrite] {
         var lastWrites: [Key: any WriteOperation] = [:]
         for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }
-        var effects = writes.filter(\.isFlush).map(\.erased)
+        var effects = writes.filter(\.isFlush).map(\.typeErased)
         let flushed = Set<Database?>(writes.compactMap { $0 as? Flush }.map(\.database))
         for (key, row) in changedRows {
             let events = lastWrites[key]?.events(of: key, isRemoved: row == nil, at: time) ?? []
             let isFlushed = flushed.contains(nil) || flushed.contains(Database(of: key))
             let formerID = try !isFlushed && readSet.state(of: key)?.kind != nil ? readSet.collection(of: key)?.id : nil
-            effects += try PutRow.all(for: key, in: self, formerID: formerID, events: events).map(\.erased)
+            effects += try PutRow.all(for: key, in: self, formerID: formerID, events: events).map(\.typeErased)
         }
         return effects
     }

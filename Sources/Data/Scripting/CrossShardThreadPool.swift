@@ -22,7 +22,7 @@ final class CrossShardThreadPool: CrossShardPort {
     var runHistory: ScriptHistory { engine.history }
     var scriptKillCallCount: Int { engine.killCount.load(ordering: .relaxed) }
 
-    func run(_ command: Command, rows: any ProcedureRows, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {
+    func run(_ command: Command, rows: any CrossShardRowSource, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void) {
         queuedJobs.append { [self] thread in
             engine.run(command, rows, killCalls: killCalls, on: eventLoop, thread).assumeIsolated().whenSuccess {
                 [self] result in

@@ -4,11 +4,11 @@ import DecreeRows
 import DecreeShardState
 import NIOCore
 
-/// Fetches and caches rows for a cross-shard command. The command's thread blocks while the event loop fetches them (`ProcedureRows`).
+/// Fetches and caches rows for a cross-shard command. The command's thread blocks while the event loop fetches them (`CrossShardRowSource`).
 final class FetchedRows {
     let featureLevel: UInt16
     private let thread: any ScriptThread
-    private let rows: NIOLoopBound<any ProcedureRows>
+    private let rows: NIOLoopBound<any CrossShardRowSource>
     private var rowsByKey: [Key: FetchedRow] = [:]
     /// The elements of the collections that were prefetched in full.
     private var elementsByCollectionID: [UInt64: [Element]] = [:]
@@ -16,7 +16,7 @@ final class FetchedRows {
     /// Whether a key that was never fetched has been reported as absent. If so, the run's result is discarded.
     private(set) var isDryRun: Bool = false
 
-    init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, thread: any ScriptThread) {
+    init(_ rows: NIOLoopBound<any CrossShardRowSource>, level: UInt16, thread: any ScriptThread) {
         self.rows = rows
         featureLevel = level
         self.thread = thread

@@ -14,7 +14,7 @@ package enum LibraryLoadResult: Sendable {
         do throws(RequestError) {
             let name = try Self.name(source)
             let caller = CompileTimeLimiter(engine)
-            guard case .reply(let reply) = machine.loadLibrary(Script(source).body, hash: SHA1.hexadecimal(source), for: caller) else {
+            guard case .reply(let reply) = machine.loadLibrary(Script(source).body, hash: SHA1.hexDigest(source), for: caller) else {
                 throw RequestError("ERR FUNCTION LOAD timeout, or too much memory")
             }
             var reader = ReplyReader()

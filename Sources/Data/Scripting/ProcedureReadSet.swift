@@ -9,7 +9,7 @@ final class ProcedureReadSet: ReadableRows {
     private let source: RowSource
     /// The keys and rows read so far. They must still be unchanged when the procedure's effects are applied from the log.
     private(set) var keysAndRows: [ProcedureResult.KeyAndRow] = []
-    private var index = KeyListIndex()
+    private var keyIndex = KeyListIndex()
     /// The databases that a flush has emptied. A nil element means all databases.
     private var flushedDatabases: Set<Database?> = []
     /// The keys that the current trial run (see `prefetchPatternKeys`) needed but found not loaded. Nil outside a trial run.
@@ -23,7 +23,7 @@ final class ProcedureReadSet: ReadableRows {
         self.source = source
     }
 
-    private func position(of key: Key) -> Int? { index.position(of: key, among: keysAndRows.count) { keysAndRows[$0].key } }
+    private func position(of key: Key) -> Int? { keyIndex.position(of: key, among: keysAndRows.count) { keysAndRows[$0].key } }
 
     /// Loads those of `keys` that are not known yet, in one batch.
     func loadRows(_ keys: [[UInt8]]) throws {
@@ -35,7 +35,7 @@ final class ProcedureReadSet: ReadableRows {
     @discardableResult private func loadRow(_ key: Key) throws -> FoundRow? {
         let row = try source.row(of: key).flatMap { hasExpiryPassed($0.expiresAt, at: time) ? nil : $0 }
         keysAndRows.append((key, row))
-        index.update(count: keysAndRows.count) { keysAndRows[$0].key }
+        keyIndex.update(count: keysAndRows.count) { keysAndRows[$0].key }
         return row
     }
 
@@ -100,6 +100,6 @@ final class ProcedureReadSet: ReadableRows {
     // The members below are stubs, because queries over the whole keyspace go directly to the shard's table.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] { [] }
     var count: UInt64 { 0 }
-    var others: OtherDatabaseKeyCounts { OtherDatabaseKeyCounts() }
+    var otherDatabaseCounts: OtherDatabaseKeyCounts { OtherDatabaseKeyCounts() }
     var largestID: UInt64 { 0 }
 }

@@ -194,7 +194,7 @@ final class ProcedureRun {
 
     private func perform(_ role: ScriptCallKind?, _ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> Reply {
         switch role {
-        case nil: throw .notAllowed
+        case nil: throw .notAllowedInScript
         case .data(let data): return try perform(try engine.parser.parse(data, arguments, in: database))
         case .reply(let make): return make(arguments, engine.parser)
         case .answeredByNode: return engine.commands.reply(to: arguments)
@@ -217,7 +217,7 @@ final class ProcedureRun {
     private func perform(_ parsed: ParsedCommand) throws(RequestError) -> Reply {
         switch parsed {
         case .get(let key): return ReplyForm.value.reply(to: try outcome(of: .get(key: key)))
-        case .read(let read, let form): return form.reply(to: try outcome(of: .read(read.inScript)))
+        case .read(let read, let form): return form.reply(to: try outcome(of: .read(read.scriptVariant)))
         case .write(let write, let form): return form.reply(to: try outcome(of: withoutAbsentKeys(write)))
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
@@ -226,7 +226,7 @@ final class ProcedureRun {
             scanPageSizer.recordPage(matchCount: keys.count, next: next)
             return form.reply(to: .page(next: next, keys: keys))
         case .keyspace(.keys(let pattern), let database, _): return .strings(try allKeys(pattern, in: database))
-        case .keyspace(.count, let database, _): return .integer(try sizes()[database] ?? 0)
+        case .keyspace(.count, let database, _): return .integer(try keyCounts()[database] ?? 0)
         case .keyspace(.randomKey, let database, _): return .string(try randomKey(seed: engine.parser.random(), in: database))
         case .reply(let reply): return reply
         }
@@ -238,14 +238,14 @@ final class ProcedureRun {
         guard source.view != nil, let deletion = write.operation as? DeleteKeys else { return write }
         try prepareKeyAccess(.mutation(.write(write)))
         let present = try withRowAccess { try deletion.keys.filter { try rows.state(of: $0) != nil } }
-        return present.isEmpty ? write : DeleteKeys(keys: present).erased
+        return present.isEmpty ? write : DeleteKeys(keys: present).typeErased
     }
 
     private func outcome(of write: AnyWrite) throws(RequestError) -> Outcome {
         try prepareKeyAccess(.mutation(.write(write)))
-        let write = LegacyWriteFixes.applied(to: write.hasTTL ? write.operation.anchored(at: time).erased : write)
+        let write = LegacyWriteFixes.applied(to: write.hasTTL ? write.operation.withAbsoluteExpiry(at: time).typeErased : write)
         let command: Command = .mutation(.write(write))
-        if let computed = write.operation.computed { return try outcome(ofEffects: computed) }
+        if let asComputedWrite = write.operation.asComputedWrite { return try outcome(ofEffects: asComputedWrite) }
         // A cross-shard run needs no level check, since it logs only the resulting rows.
         guard keys == nil || write.code.level <= source.featureLevel else {
             throw featureLevelError(below: FeatureLevel(rawValue: write.code.level))
@@ -256,10 +256,10 @@ final class ProcedureRun {
         if write.isFlush, let database = (write.operation as? Flush)?.database {
             // Staged rows can't list one database's keys. So if all other databases are empty, stage a `FLUSHALL` instead. A cross-shard
             // run can't do that: its effects are derived from the staged rows, which would lose its deletions in other databases.
-            guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else {
+            guard try keyCounts().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else {
                 return try flushOneDatabase(database)
             }
-            staged = Flush(database: nil).erased
+            staged = Flush(database: nil).typeErased
         }
         // A cross-shard run can use the newest rules, since it logs rows instead of commands. Each shard then stores what its feature level
         // supports.
@@ -308,10 +308,10 @@ final class ProcedureRun {
             }
         }
         let before: (count: Int, byteCount: Int) = (writes.count, effectByteCount)
-        for effect in effects { if case .failed(let failure) = try outcome(of: effect.erased) { return .failed(failure) } }
-        let byteCount = before.byteCount + Command.mutation(.write(write.erased)).byteCount
+        for effect in effects { if case .failed(let failure) = try outcome(of: effect.typeErased) { return .failed(failure) } }
+        let byteCount = before.byteCount + Command.mutation(.write(write.typeErased)).byteCount
         if write.mayReplaceEffects, write.code.level <= source.featureLevel, byteCount < effectByteCount {
-            writes.replaceSubrange(before.count..., with: [.mutation(.write(write.erased))])
+            writes.replaceSubrange(before.count..., with: [.mutation(.write(write.typeErased))])
             effectByteCount = byteCount
         }
         return result
@@ -320,7 +320,9 @@ final class ProcedureRun {
     private func outcome(of query: Query) throws(RequestError) -> Outcome {
         try prepareKeyAccess(.query(query))
         if procedure.tracker != nil { readKeys.formUnion(Command.query(query).keys.all) }
-        if case .read(let read) = query, !read.isLinear { try withRowAccess { try source.budgeted?.chargeLuaSteps(Self.costlyReadSteps) } }
+        if case .read(let read) = query, !read.hasLinearCost {
+            try withRowAccess { try source.budgeted?.chargeLuaSteps(Self.costlyReadSteps) }
+        }
         let outcome = try withRowAccess { try engine.interpreter.answer(query, from: rows, at: time, budget: budget) }
         try enforceMemoryLimit(outcome.byteCount)
         return outcome
@@ -364,15 +366,15 @@ final class ProcedureRun {
     }
 
     /// Returns the number of keys in each database.
-    private func sizes() throws(RequestError) -> [Database: Int64] {
-        guard case .integers(let stored) = try answerFromTable(.databaseSizes) else { throw .notAllowed }
-        var sizes: [Database: Int64] = [:]
+    private func keyCounts() throws(RequestError) -> [Database: Int64] {
+        guard case .integers(let stored) = try answerFromTable(.databaseSizes) else { throw .notAllowedInScript }
+        var keyCounts: [Database: Int64] = [:]
         for (number, size) in stored.enumerated() {
             guard let database = Database(Int64(number)) else { break }
             let before = keysAddedBeforeFlush[database].map { -$0 } ?? (rows.isCleared ? 0 : size ?? 0)
-            sizes[database] = max(0, before + rows.keyCountChange(in: database))
+            keyCounts[database] = max(0, before + rows.keyCountChange(in: database))
         }
-        return sizes
+        return keyCounts
     }
 
     private func page(of listed: ScriptScanAdjuster, after cursor: UInt64, count: Int) throws(RequestError) -> (
@@ -381,7 +383,7 @@ final class ProcedureRun {
         let scan = Query.scan(after: cursor, count: count, pattern: listed.pattern, kind: listed.kind, in: listed.database)
         let isEmptied = rows.isCleared || keysAddedBeforeFlush[listed.database] != nil
         guard case .page(let next, let stored) = isEmptied ? .page(next: 0, keys: []) : try answerFromTable(scan) else {
-            throw .notAllowed
+            throw .notAllowedInScript
         }
         return (next, try withRowAccess { try listed.page(stored, isLast: next == 0, in: rows, over: readSet) })
     }
@@ -417,7 +419,7 @@ final class ProcedureRun {
     private func run(_ call: Script.Call, _ reference: Script.Reference, _ version: ProtocolVersion) throws(RequestError) -> Reply {
         let source: Procedure.Source? =
             switch reference {
-            case .source: Procedure.Source(hash: SHA1.hexadecimal(Bytes(call.name)), text: Bytes(call.name))
+            case .source: Procedure.Source(hash: SHA1.hexDigest(Bytes(call.name)), text: Bytes(call.name))
             case .hash: procedure.sources.first?.hash.isSame(as: call.name) == true ? procedure.sources.first : sources[Bytes(call.name)]
             }
         guard let source, let text = source.text else { throw .noScript }
@@ -432,7 +434,7 @@ final class ProcedureRun {
     {
         let call = try Script.Call(function: arguments)
         let name = String(decoding: call.name, as: UTF8.self).lowercased()
-        guard case .values(let libraries) = try withRowAccess({ try source.answer(.libraries) }) else { throw .notAllowed }
+        guard case .values(let libraries) = try withRowAccess({ try source.answer(.libraries) }) else { throw .notAllowedInScript }
         try withRowAccess { try source.budgeted?.chargeLuaSteps(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.inputBytesPerStep) }
         for library in libraries.lazy.compactMap({ $0.flatMap { try? FunctionLibrary(bytes: $0) } }) {
             guard let function = library.functions.first(where: { String(decoding: $0.name, as: UTF8.self).lowercased() == name }) else {
@@ -450,7 +452,7 @@ final class ProcedureRun {
 
     private func reply(_ end: ScriptMachine.RunResult) -> Reply {
         if case .outOfMemory = end { try? enforceMemoryLimit(.max) }
-        return if case .reply(let reply) = end { .written(reply) } else { .written([]) }
+        return if case .reply(let reply) = end { .encoded(reply) } else { .encoded([]) }
     }
 }
 
@@ -512,9 +514,11 @@ extension ProcedureRun: ScriptCallbacks {
         guard let named = engine.commands.description(of: arguments[0]) else {
             return RequestError("ERR Unknown Redis command called from script")
         }
-        guard named.takes(arguments.count) else { return RequestError("ERR Wrong number of args calling Redis command from script") }
+        guard named.acceptsArgumentCount(arguments.count) else {
+            return RequestError("ERR Wrong number of args calling Redis command from script")
+        }
         do { _ = try engine.commands.command(of: arguments) } catch { return error }
-        return .notAllowed
+        return .notAllowedInScript
     }
 
     /// Returns the ACL error if the user who runs the script may not send this command, and otherwise nil.
@@ -534,7 +538,7 @@ extension ProcedureRun: ScriptCallbacks {
 }
 
 extension RequestError {
-    fileprivate static let notAllowed = RequestError("ERR This Redis command is not allowed from script")
+    fileprivate static let notAllowedInScript = RequestError("ERR This Redis command is not allowed from script")
     /// The error for rows that can't be read. No client sees it, since the run is then discarded.
     fileprivate static let unavailable = RequestError("UNAVAILABLE the rows can't be read now")
 }

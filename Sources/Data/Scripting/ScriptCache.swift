@@ -32,7 +32,7 @@ package final class ScriptCache: Sendable {
 
     @discardableResult package func insert(_ source: [UInt8]) -> (hash: [UInt8], isNew: Bool) {
         if let hash = state.withLock({ $0.hashesBySource[HashedKey(source)] }) { return (hash, false) }
-        let hash = SHA1.hexadecimal(source)
+        let hash = SHA1.hexDigest(source)
         return state.withLock { state in
             guard state.sources[HashedKey(hash)] == nil else { return (hash, false) }
             state.sources[HashedKey(hash)] = source

@@ -83,7 +83,7 @@ package final class ScriptEngine: Sendable {
         withMachine { ProcedureRun(procedure, at: time, keys: keys, rows: rows, killCalls: killCalls, engine: self, machine: $0).result() }
     }
 
-    func run(_ command: Command, _ rows: any ProcedureRows, killCalls: Int, on eventLoop: any EventLoop, _ thread: any ScriptThread)
+    func run(_ command: Command, _ rows: any CrossShardRowSource, killCalls: Int, on eventLoop: any EventLoop, _ thread: any ScriptThread)
         -> EventLoopFuture<CrossShardResult?>
     {
         thread.submit(over: rows, of: eventLoop) { [self] source in

@@ -34,11 +34,11 @@ final class ScriptMachine {
     private let memoryBytesMax: Int
     private var machine: OpaquePointer?
     fileprivate var caller: (any ScriptCallbacks)?
-    fileprivate var output: [UInt8] = []
+    fileprivate var replyBytes: [UInt8] = []
     /// The reply to the last `redis.call`. Lua reads it from this buffer.
     private var callReply = ByteBuffer()
 
-    /// The most memory that `output` and `callReply` each keep between runs.
+    /// The most memory that `replyBytes` and `callReply` each keep between runs.
     private static let retainedBufferBytesMax: Int = 64 << 10
 
     init(memoryBytesMax: Int) { self.memoryBytesMax = memoryBytesMax }
@@ -88,12 +88,13 @@ final class ScriptMachine {
         self.caller = caller
         defer {
             self.caller = nil
-            output.removeAll(keepingCapacity: output.count <= Self.retainedBufferBytesMax)
+            replyBytes.removeAll(keepingCapacity: replyBytes.count <= Self.retainedBufferBytesMax)
             if callReply.capacity > Self.retainedBufferBytesMax { callReply = ByteBuffer() }
         }
         guard let machine = machine ?? makeMachine() else { return .outOfMemory }
         switch source.withUnsafeBytes({ source in withCString(name) { run(machine, $0, ScriptBytes(source)) } }) {
-        case ScriptFinished: return .reply(output.count > Self.retainedBufferBytesMax ? output : output.withUnsafeBytes { [UInt8]($0) })
+        case ScriptFinished:
+            return .reply(replyBytes.count > Self.retainedBufferBytesMax ? replyBytes : replyBytes.withUnsafeBytes { [UInt8]($0) })
         case ScriptStopped: return .stopped
         default:
             // Discard the machine, since what the script left behind may fill all its memory.
@@ -108,17 +109,17 @@ final class ScriptMachine {
             owner: Unmanaged.passUnretained(self).toOpaque(),
             call: { owner, arguments, count, version in ScriptMachine.fromOwner(owner).call(arguments, count, version) },
             mayCall: { owner, arguments, count in
-                Arguments.lend(arguments, count) { ScriptMachine.fromOwner(owner).caller?.mayCall($0) ?? .denied }.rawValue
+                Arguments.withBorrowed(arguments, count) { ScriptMachine.fromOwner(owner).caller?.mayCall($0) ?? .denied }.rawValue
             },
             log: { owner, level, text in
                 ScriptMachine.fromOwner(owner).caller?.log(level: Int(level), String(decoding: text.bytes, as: UTF8.self))
             },
             hash: { _, text, digits in
-                for (index, digit) in SHA1.hexadecimal([UInt8](text.bytes)).enumerated() { digits?[index] = CChar(digit) }
+                for (index, digit) in SHA1.hexDigest([UInt8](text.bytes)).enumerated() { digits?[index] = CChar(digit) }
             },
             charge: { owner, steps in ScriptMachine.fromOwner(owner).caller?.shouldStop(after: steps) ?? false ? 1 : 0 },
             write: { owner, bytes, count in
-                ScriptMachine.fromOwner(owner).output += UnsafeRawBufferPointer(start: bytes, count: count)
+                ScriptMachine.fromOwner(owner).replyBytes += UnsafeRawBufferPointer(start: bytes, count: count)
             })
         machine = ScriptMachineCreate(host, memoryBytesMax)
         return machine
@@ -131,7 +132,7 @@ final class ScriptMachine {
 
     private func call(_ arguments: UnsafePointer<ScriptBytes>?, _ count: Int, _ version: Int32) -> ScriptBytes {
         let version: ProtocolVersion = version == 3 ? .resp3 : .resp2
-        let reply = Arguments.lend(arguments, count) { caller?.call($0, version: version) ?? .null }
+        let reply = Arguments.withBorrowed(arguments, count) { caller?.call($0, version: version) ?? .null }
         callReply.clear()
         callReply.write(reply, as: version)
         // The pointer may escape the closure, because the buffer is not changed or freed until the next `redis.call`.
@@ -156,8 +157,10 @@ extension ScriptBytes {
 }
 
 extension Arguments {
-    fileprivate static func lend<Result>(_ start: UnsafePointer<ScriptBytes>?, _ count: Int, to body: (Arguments) -> Result) -> Result {
-        lend(count: count, { UnsafeBufferPointer(start: start, count: count)[$0].bytes }, to: body)
+    fileprivate static func withBorrowed<Result>(_ start: UnsafePointer<ScriptBytes>?, _ count: Int, to body: (Arguments) -> Result)
+        -> Result
+    {
+        withBorrowed(count: count, { UnsafeBufferPointer(start: start, count: count)[$0].bytes }, to: body)
     }
 }
 

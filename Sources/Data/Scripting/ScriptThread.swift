@@ -20,7 +20,7 @@ extension ScriptThread {
     package var clockReadTime: TimeAmount { .zero }
 
     func submit<Value: Sendable>(
-        over rows: any ProcedureRows, of eventLoop: any EventLoop, _ work: @escaping @Sendable (FetchedRows) -> Value
+        over rows: any CrossShardRowSource, of eventLoop: any EventLoop, _ work: @escaping @Sendable (FetchedRows) -> Value
     ) -> EventLoopFuture<Value> {
         let bound = NIOLoopBound(rows, eventLoop: eventLoop)
         return submit(for: eventLoop) { [level = rows.featureLevel] in work(FetchedRows(bound, level: level, thread: self)) }

@@ -18,7 +18,7 @@ package struct AbsentKeys: Hashable, Sendable {
 
     package init(_ versions: [UInt64: UInt64] = [:]) { self.versions = versions }
 
-    static func isVersion(_ number: UInt64) -> Bool { number & absentKeyBit != 0 }
+    static func isAbsentKeyVersion(_ number: UInt64) -> Bool { number & absentKeyBit != 0 }
 
     /// Returns the key's version, or 0 if it is not watched.
     func version(of key: [UInt8]) -> UInt64 { versions.isEmpty ? 0 : versions[Checksum.of(key)] ?? 0 }
@@ -33,7 +33,7 @@ package struct AbsentKeys: Hashable, Sendable {
 
     /// Updates the versions at the shard that receives a transfer. Each attempt begins without versions, since those of an earlier attempt
     /// may be out of date.
-    mutating func receive(_ command: TransferCommand, _ outcome: Outcome) {
+    mutating func applyTransferStep(_ command: TransferCommand, _ outcome: Outcome) {
         if case (.prepare, .integer(0)) = (command, outcome) { self = AbsentKeys() }
         if case (.absentKeys(_, let keys), .done) = (command, outcome) { self = keys }
         // Drop all versions after a merge. An earlier split may have left stale versions of the merged keys here, and the checksums do not

@@ -40,7 +40,7 @@ package struct Interpreter: Hashable, Sendable {
     func serves(_ mutation: Mutation, rules: EntryRules) -> Bool {
         // Always allow expiry: a leader of release 0.2.0 also removes expired keys that are still being transferred to this shard.
         if case .removeExpired = mutation { return true }
-        return transfers.servesAll || transfers.serves(.mutation(mutation), rules: rules)
+        return transfers.servesAllKeys || transfers.serves(.mutation(mutation), rules: rules)
     }
 
     /// If the mutation is a flush, cancels the copies of incoming merges. That happens at the flush's own slot, even if it has to wait.
@@ -75,7 +75,7 @@ package struct Interpreter: Hashable, Sendable {
         case .transfer(.libraries(let attempt, let change)) where transfers.isCopying(attempt): return libraries.apply(change)
         case .transfer(let command):
             let outcome = try transfers.perform(command, slot: slot, on: &rows)
-            absentKeys.receive(command, outcome)
+            absentKeys.applyTransferStep(command, outcome)
             return outcome
         case .removeExpired(let keys, _):
             return keys.isEmpty ? .done : .integer(try Self.removeExpired(keys, slot: slot, from: &rows, limit: limit))
@@ -113,7 +113,7 @@ package struct Interpreter: Hashable, Sendable {
         var context = OperationContext(
             slot: slot, now: now, valueBytesMax: valueBytesMax, isBelowLevel3: isBelowLevel3, rules: rules, answerBytesMax: answerBytesMax)
         // Limit the answer only from feature level 5 on. Earlier releases build the whole answer, and that work affects the outcome.
-        if rules >= .fifth { context.budget = budget }
+        if rules >= .level5 { context.budget = budget }
         return context
     }
 
@@ -166,7 +166,7 @@ package struct Interpreter: Hashable, Sendable {
 
     /// Answers a query within a transaction or script. `AnswerTooLarge` aborts the whole transaction or script.
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64, budget: AnswerBudget) throws -> Outcome {
-        guard transfers.servesAll || transfers.serves(.query(query), rules: rules) else { return .failed(.keysElsewhere) }
+        guard transfers.servesAllKeys || transfers.serves(.query(query), rules: rules) else { return .failed(.keysElsewhere) }
         do { return try answerIgnoringOwnership(query, from: rows, at: time, budget) } catch is WrongKind { return .failed(.wrongKind) }
     }
 

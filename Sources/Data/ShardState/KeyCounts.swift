@@ -32,7 +32,7 @@ package struct KeyCounts: Hashable, Sendable {
         let counts = keyspace.rows.ttlCounts
         entries = try (0..<Int64(Database.count)).compactMap { Database($0) }.map { database in
             let size = try keyspace.size(of: database)
-            func count(_ column: KeyTransfer.Copy.Column) throws -> Int64 {
+            func count(_ column: KeyTransfer.CopyCounts.Column) throws -> Int64 {
                 min(try keyspace.transfers.size(column, in: database, of: keyspace.rows), size)
             }
             return Entry(

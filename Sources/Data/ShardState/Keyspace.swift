@@ -17,11 +17,11 @@ struct Keyspace<Base: ReadableRows> {
 
     private func storedRandomKey(seed: UInt64, in database: Database) throws -> Key? {
         let databaseIfIndexHelps = databaseIfIndexHelps(database)
-        var draw = RandomKey(seed: seed, onlyIn: databaseIfIndexHelps)
+        var draw = RandomKeyPicker(seed: seed, onlyIn: databaseIfIndexHelps)
         let size = rows.size(of: database)
         guard size > 0 else { return nil }
         let checksExpiry = needsExpiryCheck(in: database)
-        if transfers.servesAll, size == rows.count, !checksExpiry { return try draw.draw(from: rows) }
+        if transfers.servesAllKeys, size == rows.count, !checksExpiry { return try draw.draw(from: rows) }
         func isWanted(_ key: [UInt8]) throws -> Bool {
             guard Database(of: key) == database, transfers.serves(key) else { return false }
             return try !checksExpiry || rows.state(of: key) != nil
@@ -62,11 +62,11 @@ struct Keyspace<Base: ReadableRows> {
     /// Returns all keys of the database that begin with `prefix`. Returns nil if the caller should scan by row id instead: if more than
     /// `count` rows have the prefix, or if the whole database fits into one page anyway.
     private func visibleKeys(withPrefix prefix: Bytes, count: Int, in database: Database?) throws -> [Key]? {
-        guard rules >= .seventh, !prefix.isEmpty, let database else { return nil }
+        guard rules >= .level7, !prefix.isEmpty, let database else { return nil }
         let limit = min(max(count, 1), KeysWithPrefix.countMax)
         if databaseIfIndexHelps(database) != nil, rows.size(of: database) <= min(limit, scanCountMax) { return nil }
         return try rows.keys(withPrefix: prefix, limit: limit)?.filter {
-            Database(of: $0) == database && (transfers.servesAll || transfers.isVisibleInScan($0))
+            Database(of: $0) == database && (transfers.servesAllKeys || transfers.isVisibleInScan($0))
         }
     }
 
@@ -75,7 +75,7 @@ struct Keyspace<Base: ReadableRows> {
     private func visibleKeys(after: UInt64, limit: Int, in database: Database?) throws -> ([Key], next: UInt64) {
         let size = database.map(rows.size) ?? rows.count
         let hasOthers = size != rows.count
-        let fills = rules >= .fourth && database != nil
+        let fills = rules >= .level4 && database != nil
         if fills, size == 0 { return ([], 0) }
         let rowsMax = fills ? scanCountMax : limit
         var keys: [Key] = []
@@ -86,7 +86,7 @@ struct Keyspace<Base: ReadableRows> {
             let found = try rows.keys(after: position, limit: wanted, onlyIn: databaseIfIndexHelps(database))
             for row in found where keys.count < limit {
                 position = row.id
-                if transfers.servesAll || transfers.isVisibleInScan(row.key), !hasOthers || Database(of: row.key) == database {
+                if transfers.servesAllKeys || transfers.isVisibleInScan(row.key), !hasOthers || Database(of: row.key) == database {
                     keys.append(row.key)
                 }
             }

@@ -7,16 +7,16 @@ import DecreeRows
 ///
 /// The leader does the rewriting, since nodes of release 0.7.0 still send the original encodings.
 package enum LegacyWriteFixes {
-    package static func applied(to write: AnyWrite) -> AnyWrite { replacement(of: write)?.erased ?? write }
+    package static func applied(to write: AnyWrite) -> AnyWrite { corrected(of: write)?.typeErased ?? write }
 
     package static func applied(to command: Command) -> Command {
-        if case .mutation(let mutation) = command, let replaced = replacement(of: mutation) { .mutation(replaced) } else { command }
+        if case .mutation(let mutation) = command, let replaced = corrected(of: mutation) { .mutation(replaced) } else { command }
     }
 
     /// Corrects an encoded `SessionCommand` in place.
     package static func apply(to bytes: inout [UInt8]) {
         guard mayNeedCorrection(bytes), let command = try? SessionCommand(bytes: bytes),
-            let mutation = replacement(of: command.mutation)
+            let mutation = corrected(of: command.mutation)
         else { return }
         bytes =
             SessionCommand(
@@ -40,19 +40,19 @@ package enum LegacyWriteFixes {
     }
 
     /// Returns the corrected operation, or nil if the write needs no correction.
-    private static func replacement(of write: AnyWrite) -> (any WriteOperation)? {
+    private static func corrected(of write: AnyWrite) -> (any WriteOperation)? {
         if write.code.number == SetString.kindWithTTL { return (write.operation as? SetString)?.keepingCollectionTTL }
         guard write.code.number == GroupRead.number, var read = write.operation as? GroupRead, read.readsPending else { return nil }
         read.countsRedelivery = true
         return read
     }
 
-    private static func replacement(of mutation: Mutation) -> Mutation? {
-        if case .write(let write) = mutation { return replacement(of: write).map { .write($0) } }
+    private static func corrected(of mutation: Mutation) -> Mutation? {
+        if case .write(let write) = mutation { return corrected(of: write).map { .write($0) } }
         // Leave a script's transaction alone: its reply is already computed, so its commands must do what they did when it ran.
         guard case .transaction(let transaction) = mutation, transaction.reply == nil else { return nil }
         let commands = transaction.commands.map { command -> Command in
-            if case .mutation(let part) = command, let replaced = replacement(of: part) { .mutation(replaced) } else { command }
+            if case .mutation(let part) = command, let replaced = corrected(of: part) { .mutation(replaced) } else { command }
         }
         guard commands != transaction.commands else { return nil }
         return .transaction(

@@ -34,7 +34,7 @@ package enum Mutation: Sendable {
     /// Like `compareTables`, but `hash` covers only the table's rows, and `slot` may be any recent slot.
     indirect case compareRows(slot: UInt64, hash: UInt64)
 
-    package static func write(_ operation: some WriteOperation) -> Mutation { .write(operation.erased) }
+    package static func write(_ operation: some WriteOperation) -> Mutation { .write(operation.typeErased) }
 
     /// The kind bytes of mutations, except for those that `OperationCode.kind` and `TwoPhaseCommand.Kind` define.
     enum Kind: UInt8 {

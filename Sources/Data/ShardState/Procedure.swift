@@ -5,7 +5,7 @@ package import DecreeRows
 /// A script, or a transaction that contains scripts. The shard's leader runs it first, and then proposes a transaction with its effects.
 package struct Procedure: Hashable, Sendable {
     /// Which other requests the client's connection has in flight. This decides which session the procedure uses.
-    package enum Position: UInt8, Sendable {
+    package enum PipelineContext: UInt8, Sendable {
         /// The connection's pipeline holds only procedures: scripts, or transactions with scripts.
         case amongProcedures = 2
         /// The connection's pipeline also holds ordinary commands, so the procedure uses the same session as they do.
@@ -13,15 +13,15 @@ package struct Procedure: Hashable, Sendable {
     }
 
     /// Extra information that the client's node wants in the reply. Needs feature level 6.
-    package struct Notes: OptionSet, Hashable, Sendable {
+    package struct RequestedNotes: OptionSet, Hashable, Sendable {
         package let rawValue: UInt8
 
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
         /// Asks whether the procedure could have run as a read, and which of its requests published each Pub/Sub message.
-        package static let run = Notes(rawValue: 4)
+        package static let run = RequestedNotes(rawValue: 4)
         /// Asks for the commands that the procedure's scripts called, for `MONITOR`.
-        package static let calls = Notes(rawValue: 8)
+        package static let calls = RequestedNotes(rawValue: 8)
     }
 
     /// A script that `EVALSHA` names in the requests.
@@ -43,12 +43,12 @@ package struct Procedure: Hashable, Sendable {
     package static let needsOtherShardReply = Bytes(
         "-CROSSSHARD the script uses keys of several shards: nothing was written\r\n".utf8)
 
-    package static let killedText: String = "ERR Error running script: Script killed by user with SCRIPT KILL: nothing was written"
+    package static let scriptKilledError: String = "ERR Error running script: Script killed by user with SCRIPT KILL: nothing was written"
 
-    /// Encodes an error reply as a `ProcedureReply` that carries no `Notes`.
+    /// Encodes an error reply as a `ProcedureReply` that carries no `RequestedNotes`.
     package static func reply(error: String) -> Bytes { [0] + "-\(error)\r\n".utf8 }
 
-    /// Encodes the outcome of a transaction that the leader ran, as a `ProcedureReply` that carries no `Notes`.
+    /// Encodes the outcome of a transaction that the leader ran, as a `ProcedureReply` that carries no `RequestedNotes`.
     package static func reply(outcome: Outcome) -> Bytes { [0] + outcome.bytes }
 
     package static func outcome(inReply reply: Bytes) -> Outcome? { try? Outcome(bytes: Bytes(reply.dropFirst())) }
@@ -70,15 +70,15 @@ package struct Procedure: Hashable, Sendable {
     /// The user whose permissions apply to the scripts' commands. Nil means no restrictions.
     package let user: [UInt8]?
     /// Which other requests the connection has in flight. Nil below feature level 3, whose byte form also lacks `sources` and `notes`.
-    package var position: Position?
-    package var notes: Notes = []
+    package var position: PipelineContext?
+    package var notes: RequestedNotes = []
     /// A token for a client that uses `CLIENT TRACKING`. The reply then includes it, and the keys that were read. Nil below level 3.
     package var tracker: UInt64?
 
     package init(
         watched: [WatchedKey] = [], requests: [CopiedArguments], sources: [Source] = [], database: Database = .first,
         isTransaction: Bool = false,
-        replyVersion: UInt8 = 2, keys: [[UInt8]], user: [UInt8]? = nil, position: Position? = nil
+        replyVersion: UInt8 = 2, keys: [[UInt8]], user: [UInt8]? = nil, position: PipelineContext? = nil
     ) {
         self.user = user
         self.watched = watched
@@ -151,11 +151,11 @@ extension Procedure {
             user: user)
         guard flags & Self.featureLevel3Flag != 0 else { return }
         let number: UInt8 = try reader.read()
-        position = number == 1 ? .amongProcedures : Position(rawValue: number)
+        position = number == 1 ? .amongProcedures : PipelineContext(rawValue: number)
         guard position != nil else { throw .malformed("the position of a procedure") }
         let options: UInt8 = try reader.read()
         guard options < 16 else { throw .malformed("the flags of a procedure") }
-        notes = Notes(rawValue: options).intersection([.run, .calls])
+        notes = RequestedNotes(rawValue: options).intersection([.run, .calls])
         if options & 2 != 0 { tracker = try reader.read() }
         sources = try reader.readList { (item) throws(CodingError) in Source(hash: try item.readCounted(), text: try item.readOptional()) }
     }

@@ -47,12 +47,12 @@ package enum Query: ByteForm, Sendable {
     /// Returns each command's encoded outcome: `deferred` if it has not finished, or nil if the shard does not know the command.
     case deferredOutcomes([CommandID])
     /// A cross-shard transaction's read of this shard.
-    indirect case part(PartRead)
+    indirect case part(ParticipantRead)
     /// Runs a read-only procedure. The answer is its reply, or `ScriptRead.needsLogEntry`.
     indirect case script(ScriptRead)
 
     /// Whether the query is too much work for the table's thread, judging by its operands alone.
-    package var isLong: Bool { if case .read(let read) = self { read.isLong } else { false } }
+    package var isExpensive: Bool { if case .read(let read) = self { read.isExpensive } else { false } }
 
     package static let version: UInt8 = 1
 
@@ -136,7 +136,7 @@ package enum Query: ByteForm, Sendable {
         switch self {
         case .get, .scan, .count, .databaseSizes, .keyCounts, .randomKey, .transaction, .libraries, .transfers, .script: false
         case .read(let read): read is AwaitElements || read is StopAwaiting
-        case .part(let read): read.holder != nil || read.isForWrite
+        case .part(let read): read.lockOwner != nil || read.isForWrite
         default: true
         }
     }
@@ -249,14 +249,14 @@ package enum Query: ByteForm, Sendable {
             var database: Database? = .first
             if kind == .scanDatabase {
                 let number = try reader.read(UInt8.self)
-                database = number == 0 ? nil : try Self.otherDatabase(number - 1)
+                database = number == 0 ? nil : try Self.nonZeroDatabase(number - 1)
             }
             self = .scan(after: after, count: count, pattern: pattern, kind: keyKind, in: database)
         case .count: self = .count
         case .databaseSizes: self = .databaseSizes
         case .keyCounts: self = .keyCounts
         case .randomKey: self = .randomKey(seed: try reader.read())
-        case .randomKeyOfDatabase: self = .randomKey(seed: try reader.read(), in: try Self.otherDatabase(try reader.read()))
+        case .randomKeyOfDatabase: self = .randomKey(seed: try reader.read(), in: try Self.nonZeroDatabase(try reader.read()))
         case .modifiedSlots: self = .modifiedSlots(keys: try reader.readList())
         case .transaction:
             let transaction = try Transaction(from: &reader)
@@ -274,7 +274,7 @@ package enum Query: ByteForm, Sendable {
             self = .elements(of: collection, range, limit: limit)
         case .preconditions: self = .preconditions(try Preconditions(from: &reader))
         case .keySet: self = .keySet
-        case .part: self = .part(try PartRead(from: &reader))
+        case .part: self = .part(try ParticipantRead(from: &reader))
         case .script: self = .script(ScriptRead(try Procedure(from: &reader)))
         case .absentKeys: self = .absentKeys
         case .logEnd: self = .logEnd
@@ -286,7 +286,7 @@ package enum Query: ByteForm, Sendable {
         }
     }
 
-    private static func otherDatabase(_ number: UInt8) throws(CodingError) -> Database {
+    private static func nonZeroDatabase(_ number: UInt8) throws(CodingError) -> Database {
         guard let database = Database(Int64(number)), database != .first else { throw .malformed("the number of a database") }
         return database
     }

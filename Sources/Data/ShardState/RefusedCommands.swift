@@ -29,7 +29,7 @@ package enum RefusedCommands: Hashable, Sendable {
         self = .commands(Array(positions.prefix(Self.positionsMax)))
     }
 
-    package func covers(_ position: Int) -> Bool {
+    package func includes(_ position: Int) -> Bool {
         switch self {
         case .all: true
         case .commands(let positions): positions.contains(position)

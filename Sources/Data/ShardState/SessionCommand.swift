@@ -53,7 +53,7 @@ package struct SessionCommand: Hashable, Sendable {
     /// Returns the work limit for a transaction that can't run in steps, and so blocks all other keys of the shard. With the usual
     /// `workMax` it is 1.5 million units. Nil below feature level 7.
     func makeSingleStepWorkLimit() -> WorkLimit? {
-        rules >= .seventh ? workMax.map { WorkLimit(64 * Int($0), chargesWholeStrings: false, chargesLoadedBytes: true) } : nil
+        rules >= .level7 ? workMax.map { WorkLimit(64 * Int($0), chargesWholeStrings: false, chargesLoadedBytes: true) } : nil
     }
 
     /// Whether the command is a read-only transaction that carries a pipeline's reads. Always false below feature level 3.
@@ -121,7 +121,7 @@ extension SessionCommand: ByteForm {
         if isKeyLong { writer.write(counted: key) }
         mutation.writeRest(to: &writer)
         if let answerBytesMax, Self.hasAnswerLimit(kind: kind) { writer.write(answerBytesMax) }
-        if let workMax, Self.takesSteps(kind: kind) { writer.write(workMax) }
+        if let workMax, Self.mayRunInSteps(kind: kind) { writer.write(workMax) }
         if let mark = rules.mark,
             Self.hasAnswerLimit(kind: kind) || workMax != nil && Self.isFlushWithFeatureLevel(kind: kind, rules: rules)
         {
@@ -150,7 +150,7 @@ extension SessionCommand: ByteForm {
         let timeByteCount = hasTime ? Self.timeByteCount : 0
         let hasLimit = Self.hasAnswerLimit(kind: kind) && reader.remaining >= Self.answerLimitByteCount + timeByteCount
         let answerBytesMax = hasLimit ? try reader.read(UInt32.self) : nil
-        let hasWork = Self.takesSteps(kind: kind) && hasLimit == Self.hasAnswerLimit(kind: kind)
+        let hasWork = Self.mayRunInSteps(kind: kind) && hasLimit == Self.hasAnswerLimit(kind: kind)
         let isMarked = (hasLimit || kind == Flush.oneDatabaseKind) && reader.remaining == Self.workLimitByteCount + 1 + timeByteCount
         let workMax =
             isMarked || hasWork && reader.remaining == Self.workLimitByteCount + timeByteCount ? try reader.read(UInt16.self) : nil
@@ -179,7 +179,7 @@ extension SessionCommand: ByteForm {
 
     /// Calls `body` with the first key of each command in an entry, and decodes nothing else.
     package static func forEachFirstKey(in bytes: [UInt8], _ body: (UnsafeRawBufferPointer) -> Void) {
-        guard isShared(bytes) else { return firstKey(in: bytes)?.withUnsafeBytes(body) ?? () }
+        guard isSharedWrites(bytes) else { return firstKey(in: bytes)?.withUnsafeBytes(body) ?? () }
         bytes[sharedWritesOffset...].withUnsafeBytes {
             var reader = ByteReader($0)
             try? SharedWrites.forEachWrite(in: &reader) { _, key, _ in body(key) }
@@ -187,9 +187,11 @@ extension SessionCommand: ByteForm {
     }
 
     /// How many commands an entry counts as against limits. A malformed entry counts as at least one.
-    package static func commandCount(in bytes: [UInt8]) -> Int { isShared(bytes) ? max(1, Int(bytes[sharedWritesOffset])) : 1 }
+    package static func commandCount(in bytes: [UInt8]) -> Int { isSharedWrites(bytes) ? max(1, Int(bytes[sharedWritesOffset])) : 1 }
 
-    private static func isShared(_ bytes: [UInt8]) -> Bool { bytes.count > sharedWritesOffset && bytes[1] == Mutation.Kind.shared.rawValue }
+    private static func isSharedWrites(_ bytes: [UInt8]) -> Bool {
+        bytes.count > sharedWritesOffset && bytes[1] == Mutation.Kind.shared.rawValue
+    }
 
     /// Returns the first key without decoding the rest, or nil if it is empty.
     private static func firstKey(in bytes: [UInt8]) -> ArraySlice<UInt8>? {
@@ -198,7 +200,7 @@ extension SessionCommand: ByteForm {
     }
 
     /// Whether the leader has to add limits to the command, from feature level 3 on.
-    package static func needsLimits(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && takesSteps(kind: bytes[1]) }
+    package static func needsLimits(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && mayRunInSteps(kind: bytes[1]) }
 
     /// Inserts the limits into an encoded command. Requires that `needsLimits`, and that the command has none yet.
     package static func add(answerBytesMax: UInt32, workMax: UInt16, rules: EntryRules, to bytes: inout [UInt8]) {
@@ -272,7 +274,7 @@ extension SessionCommand: ByteForm {
 
     /// Whether the command is a `FLUSHDB` whose byte form has a feature level but no answer limit. Release 0.6.0 can't read that form.
     private static func isFlushWithFeatureLevel(kind: UInt8, rules: EntryRules) -> Bool {
-        kind == Flush.oneDatabaseKind && rules >= .seventh
+        kind == Flush.oneDatabaseKind && rules >= .level7
     }
 
     static func hasAnswerLimit(kind: UInt8) -> Bool {
@@ -282,10 +284,10 @@ extension SessionCommand: ByteForm {
 
     private static func hasTime(kind: UInt8) -> Bool { hasTimeByKind[Int(kind)] == true }
 
-    private static func takesSteps(kind: UInt8) -> Bool { takesStepsByKind[Int(kind)] }
+    private static func mayRunInSteps(kind: UInt8) -> Bool { takesStepsByKind[Int(kind)] }
 
     private static let takesStepsByKind: [Bool] = (0...UInt8.max).map { kind in
-        hasTimeAndSteps(ownKind: kind) ?? Catalog.write(kind, isCollection: false)?.code.takesSteps ?? false
+        hasTimeAndSteps(ownKind: kind) ?? Catalog.write(kind, isCollection: false)?.code.mayRunInSteps ?? false
     }
 
     /// For each kind byte, whether commands of that kind carry a time. Nil for an unknown kind.

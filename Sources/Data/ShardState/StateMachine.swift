@@ -31,7 +31,7 @@ package struct StateMachine: Hashable, Sendable {
     package var libraries: FunctionLibraries { interpreter.libraries }
     package var transfers: KeyTransfers { interpreter.transfers }
     package var absentKeys: AbsentKeys { interpreter.absentKeys }
-    package var areAllKeysFree: Bool { deferred.isIdle && interpreter.transfers.servesAll }
+    package var areAllKeysFree: Bool { deferred.isIdle && interpreter.transfers.servesAllKeys }
     package var clockOffset: ClockOffset { deferred.clockOffset }
 
     /// The sessions that changed since the last call. They have to be written in the same transaction as the rows.
@@ -54,7 +54,7 @@ package struct StateMachine: Hashable, Sendable {
         switch command.mutation {
         case .step(let workMax, let unlocksFlushes):
             if unlocksFlushes, deferred.unlockFlushes(lastID: rows.largestID) {
-                rows.hide(deferred.flushedRows)
+                rows.hideFlushedRows(deferred.flushedRows)
                 // Wake the scripts that are waiting for the flush's lock.
                 try report(.finished(command.id, .done), &rows)
             }
@@ -65,7 +65,7 @@ package struct StateMachine: Hashable, Sendable {
         case .twoPhase(let step):
             return try applyTwoPhaseStep(Participant(step: step, command: command, slot: slot), stamp: stamp, on: &rows, report: report)
         case .cancel(let ids) where command.session == .none:
-            try refuse(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
+            try refuseWaitingCommands(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
             return .done
         default: break
         }
@@ -77,7 +77,7 @@ package struct StateMachine: Hashable, Sendable {
             interpreter.cancelMergesIfFlush(of: command.mutation)
             if case .transfer(let transfer) = command.mutation { try refuseLockRequests(for: transfer, stamp: stamp, &rows, report) }
             if case .cancel(let ids) = command.mutation {
-                try refuse(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
+                try refuseWaitingCommands(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
             }
             let outcome =
                 if case .shared(let shared) = command.mutation {
@@ -94,7 +94,7 @@ package struct StateMachine: Hashable, Sendable {
 
     /// Defers or refuses the command if deferred commands block it, and returns that outcome. Returns nil if it can run now.
     private mutating func deferIfBlocked(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
-        if case .transfer(let transfer) = command.mutation { return blocker(to: transfer).map(Outcome.failed) }
+        if case .transfer(let transfer) = command.mutation { return blockingFailure(to: transfer).map(Outcome.failed) }
         if case .resetClock = command.mutation { return deferClockReset(command, slot: slot, at: time) }
         guard !deferred.isIdle else { return nil }
         let readWriteSet = ReadWriteSet(.mutation(command.mutation))
@@ -127,11 +127,11 @@ package struct StateMachine: Hashable, Sendable {
         guard case .handOver = transfer.step, let keys = transfers[transfer.link]?.keys else { return }
         // Vote `outdated`. After a `conflict`, the coordinator would retry immediately, and lock even more keys.
         let outcome = Vote.outdated(floor: deferred.parts.floor).outcome
-        try refuse(deferred.takeLockRequests(in: keys), with: outcome, stamp: stamp, &rows, report)
+        try refuseWaitingCommands(deferred.takeLockRequests(in: keys), with: outcome, stamp: stamp, &rows, report)
     }
 
     /// Reports and records the refusal of waiting commands that were removed before they started.
-    private mutating func refuse<Base: Rows>(
+    private mutating func refuseWaitingCommands<Base: Rows>(
         _ commands: [DeferredCommand], with outcome: Outcome, stamp: UInt64, _ rows: inout Base,
         _ report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
@@ -147,10 +147,10 @@ package struct StateMachine: Hashable, Sendable {
         deferred.outcomes.add(commands.map { .init($0.outcome(endingWith: outcome), of: $0.command.id, slot: $0.slot, stamp: stamp) })
     }
 
-    private func blocker(to command: TransferCommand) -> CommandFailure? {
+    private func blockingFailure(to command: TransferCommand) -> CommandFailure? {
         switch command {
         case .handOver, .merge(_, .handOver):
-            guard let keys = transfers[command.link]?.keys, deferred.use(keys) else { return nil }
+            guard let keys = transfers[command.link]?.keys, deferred.isUsing(keys) else { return nil }
             return deferred.parts.hasStalledLock(keys) ? .undecided : .locked
         // Wait for whole-database commands: a flush would delete the copied rows, and a listing of keys must not see the row count change.
         case .merge(_, .prepare), .merge(_, .clear), .merge(_, .put): return deferred.isWholeDatabaseInUse ? .locked : nil
@@ -171,7 +171,7 @@ package struct StateMachine: Hashable, Sendable {
         var run = CommandStepper(command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
         let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
         switch outcome {
-        case nil, .failed(.deferred)?, .failed(.takesLong)?: if command.rules >= .seventh { deferred.recordLongCommand(at: stamp) }
+        case nil, .failed(.deferred)?, .failed(.takesLong)?: if command.rules >= .level7 { deferred.recordLongCommand(at: stamp) }
         default: break
         }
         if outcome == nil { deferred.add(DeferredCommand(command, slot: slot, run.progress)) }
@@ -194,7 +194,7 @@ package struct StateMachine: Hashable, Sendable {
         var run = SharedWritesStepper(shared, of: command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
         if try run.proceed(despite: blockers, &interpreter, on: &rows, report: report) { return .transaction(run.progress.outcomes) }
         let rest = DeferredCommand(command, slot: slot, run.progress)
-        if deferred.isReady(rest) { deferred.add(ready: rest) } else { deferred.add(rest) }
+        if deferred.canStart(rest) { deferred.add(ready: rest) } else { deferred.add(rest) }
         return .failed(.deferred)
     }
 
@@ -208,10 +208,10 @@ package struct StateMachine: Hashable, Sendable {
                 session: .none, sequence: 0, answeredBelow: 0, mutation: .removeExpired(keys: keys), time: command.time,
                 workMax: command.workMax)
         }
-        let used = keys.filter(deferred.use)
+        let used = keys.filter(deferred.isUsing)
         let limit = command.workMax.map { WorkLimit(Int($0)) }
         guard !used.isEmpty else { return try interpreter.perform(command, slot: slot, on: &rows, limit: limit) }
-        let outcome = try interpreter.perform(removal(keys.filter { !deferred.use($0) }), slot: slot, on: &rows, limit: limit)
+        let outcome = try interpreter.perform(removal(keys.filter { !deferred.isUsing($0) }), slot: slot, on: &rows, limit: limit)
         // Return 0 instead of `done`, since the leader counts a removal as finished only if its outcome is not `done`.
         if skipsUsed { return outcome == .done ? .integer(0) : outcome }
         deferred.add(DeferredCommand(removal(used), slot: slot, CommandProgress(time: rows.time)))
@@ -286,7 +286,7 @@ package struct StateMachine: Hashable, Sendable {
             return try outcome == .failed(.deferred) || finish(next, with: outcome)
         }
         if continuesOne { try deferred.stepOldestRunning(runStep) }
-        rows.hide(deferred.flushedRows)
+        rows.hideFlushedRows(deferred.flushedRows)
         if let finishedReset {
             rows.setTime(to: rows.time - min(finishedReset, rows.time))
             deferred.clockWasReset(by: finishedReset, to: rows.time)
@@ -306,7 +306,7 @@ package struct StateMachine: Hashable, Sendable {
             guard case .twoPhase(let step) = next.command.mutation else { return try runStep(&next) }
             workLeft -= Work.lookUp + Work.write + step.byteCount / Self.prepareBytesPerWorkUnit
             let participant = Participant(step: step, command: next.command, slot: slot)
-            return try finish(next, with: try participant.acquire(next.readWriteSet, in: &parts, interpreter, rows).outcome)
+            return try finish(next, with: try participant.lockOrPrepare(next.readWriteSet, in: &parts, interpreter, rows).outcome)
         }
         deferred.outcomes.add(kept)
         self.interpreter = interpreter

@@ -48,7 +48,7 @@ package struct Transaction: Hashable, Sendable {
     package func position(ofCommandAt index: Int) -> Int? { isBatch ? Int(positions[index]) : nil }
 
     /// Returns a transaction with only the commands at these indexes, and without conditions.
-    package func keeping(_ indexes: [Int], reply: [UInt8]? = nil) -> Transaction {
+    package func withOnlyCommands(_ indexes: [Int], reply: [UInt8]? = nil) -> Transaction {
         Transaction(
             conditions: [], commands: indexes.map { commands[$0] }, reply: reply, positions: isBatch ? indexes.map { positions[$0] } : [])
     }
@@ -67,7 +67,7 @@ package struct Transaction: Hashable, Sendable {
     }
 
     func matchesExpectedRows(in rows: some ReadableRows) throws -> Bool {
-        for row in expected where try !row.holds(in: rows) { return false }
+        for row in expected where try !row.isUnchanged(in: rows) { return false }
         return true
     }
 
@@ -97,7 +97,9 @@ package struct WatchedKey: Hashable, Sendable {
     }
 
     /// Whether the key is unchanged, given its `current` version. A key that was watched at version 0 need only be absent.
-    package func isUnchanged(_ current: UInt64) -> Bool { current == modifiedSlot || modifiedSlot == 0 && AbsentKeys.isVersion(current) }
+    package func isUnchanged(_ current: UInt64) -> Bool {
+        current == modifiedSlot || modifiedSlot == 0 && AbsentKeys.isAbsentKeyVersion(current)
+    }
 }
 
 /// A row as a script read it. It is compared by content and not by slot, since a script can build on an earlier script's writes that have
@@ -146,7 +148,7 @@ package struct ExpectedRow: Hashable, Sendable {
         self.expiresAt = expiresAt
     }
 
-    func holds(in rows: some ReadableRows) throws -> Bool {
+    func isUnchanged(in rows: some ReadableRows) throws -> Bool {
         guard let row = try rows.found(at: key, reading: content?.last == Self.digestTag ? 0 : .max) else {
             return content == nil && expiresAt == nil
         }

@@ -12,7 +12,7 @@ package struct TransactionAnswers {
 
     package init(bytesMax: Int, rules: EntryRules) {
         budget = AnswerBudget(byteCount: bytesMax)
-        oversizedAnswersLeft = rules >= .fifth ? Self.oversizedAnswersMax : .max
+        oversizedAnswersLeft = rules >= .level5 ? Self.oversizedAnswersMax : .max
     }
 
     package mutating func append(_ outcome: Outcome, isCounted: Bool = true) throws(AnswerTooLarge) {

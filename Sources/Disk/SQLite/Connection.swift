@@ -24,7 +24,7 @@ package struct Connection: ~Copyable {
         _ = SQLiteLibrary.initializeOnce
         var pointer: OpaquePointer?
         let code = sqlite3_open_v2(
-            Self.fileURI(path, query: access == .immutable ? "immutable=1" : query), &pointer, Self.flags(access), vfs)
+            Self.fileURI(path, query: access == .immutable ? "immutable=1" : query), &pointer, Self.openFlags(access), vfs)
         guard code == SQLITE_OK, let pointer else {
             let error = SQLiteError(code: code, database: pointer)
             sqlite3_close_v2(pointer)
@@ -62,7 +62,7 @@ package struct Connection: ~Copyable {
     package var hasUnparsableSchema: Bool { database.hasUnparsableSchema }
 
     /// Lets `body` write the rows of `sqlite_schema`, and makes all connections read it again.
-    package borrowing func editingSchema(_ body: () throws(StorageError) -> Void) throws(StorageError) {
+    package borrowing func withWritableSchema(_ body: () throws(StorageError) -> Void) throws(StorageError) {
         let version = try integer("PRAGMA schema_version") ?? 0
         try database.check(decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_DEFENSIVE, 0))
         defer {
@@ -102,11 +102,11 @@ package struct Connection: ~Copyable {
     }
 
     package borrowing func rows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row) throws(StorageError) -> [Row] {
-        try checkedRows(sql) { .some(read($0)) } ?? []
+        try rowsIfAllValid(sql) { .some(read($0)) } ?? []
     }
 
     /// Returns all rows, or nil as soon as `read` returns nil for one.
-    package borrowing func checkedRows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row?) throws(StorageError) -> [Row]? {
+    package borrowing func rowsIfAllValid<Row>(_ sql: String, _ read: (borrowing Statement) -> Row?) throws(StorageError) -> [Row]? {
         let statement = try prepare(sql)
         var rows: [Row] = []
         while try statement.step() {
@@ -133,7 +133,7 @@ package struct Connection: ~Copyable {
 
     /// Reads the database file directly, bypassing the write-ahead log, the cache, locks and checksums. Bytes beyond its end read as zeros.
     /// It uses SQLite's descriptor, since closing another one would drop SQLite's locks.
-    package borrowing func readFile(at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
+    package borrowing func readMainFile(at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
         var file: UnsafeMutablePointer<sqlite3_file>?
         try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_FILE_POINTER, &file))
         guard let file, let methods = file.pointee.pMethods else { throw StorageError(.other, "\(path) is not a file") }
@@ -143,7 +143,7 @@ package struct Connection: ~Copyable {
                 ? FileLayer.readUnchecked(file, into: $0, at: offset)
                 : methods.pointee.xRead(file, $0.baseAddress, Int32(count), Int64(offset))
         }
-        guard code == SQLITE_OK || code == SQLiteError.shortRead else {
+        guard code == SQLITE_OK || code == SQLiteError.shortReadCode else {
             throw StorageError(SQLiteError(code: code, database: nil), path: path)
         }
         return bytes
@@ -163,8 +163,9 @@ package struct Connection: ~Copyable {
 
     /// Makes SQLite rebuild the WAL index (`-shm`) if it differs from what this process wrote. Other programs may use parts of the index
     /// that this process never reads. The connection must be the file's writer, and must not be in a transaction.
-    package borrowing func rebuildLogIndexIfDamaged() throws(StorageError) {
-        guard sqlite3_file_control(database.pointer, "main", FileLayer.invalidateDamagedIndexOpcode, nil) == SQLiteError.indexMismatch
+    package borrowing func rebuildWALIndexIfDamaged() throws(StorageError) {
+        guard
+            sqlite3_file_control(database.pointer, "main", FileLayer.invalidateDamagedIndexOpcode, nil) == SQLiteError.walIndexMismatchCode
         else {
             return
         }
@@ -173,11 +174,11 @@ package struct Connection: ~Copyable {
     }
 
     /// Compares the `-shm` with the `-wal`, which another process may be writing. The connection has to be between transactions.
-    package borrowing func auditLogIndex() throws(StorageError) -> LogIndexVerdict {
+    package borrowing func auditWALIndex() throws(StorageError) -> WALIndexVerdict {
         defer { database.rollBack() }
         // Ignore damage errors here, since a wrong index can make an intact file look damaged.
         do { try execute("BEGIN; PRAGMA schema_version") } catch { if error.kind != .damaged { throw error } }
-        var audit = try IndexAudit(database)
+        var audit = try WALIndexAudit(database)
         return try audit?.run() ?? .intact
     }
 
@@ -186,10 +187,10 @@ package struct Connection: ~Copyable {
     }
 
     /// Frees the cached pages that nothing uses at the moment.
-    package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
+    package borrowing func releasePageCache() { sqlite3_db_release_memory(database.pointer) }
 
     /// Limits the page cache. Pages beyond the limit are freed immediately.
-    package borrowing func limitCache(byteCount: Int) throws(StorageError) { try execute("PRAGMA cache_size = -\(byteCount >> 10)") }
+    package borrowing func limitPageCache(byteCount: Int) throws(StorageError) { try execute("PRAGMA cache_size = -\(byteCount >> 10)") }
 
     /// Keeps the `-wal` and the `-shm` in place when the last connection closes. That connection still empties the `-wal`.
     package borrowing func keepWALFiles() throws(StorageError) {
@@ -203,20 +204,20 @@ package struct Connection: ~Copyable {
     }
 
     /// Frames in the write-ahead log after this connection's last commit.
-    package var framesInLog: Int { database.framesInLog }
+    package var walFrameCount: Int { database.walFrameCount }
     /// The number of this connection's transactions that have committed changes.
     package var commitCount: Int { database.commitCount }
 
     /// Copies pages from the write-ahead log into the database file and syncs both.
     package borrowing func checkpoint(_ mode: Checkpoint.Mode) throws(StorageError) -> Checkpoint {
         var frames: Int32 = 0
-        var copied: Int32 = 0
-        let code = sqlite3_wal_checkpoint_v2(database.pointer, nil, mode.rawValue, &frames, &copied)
+        var copiedFrameCount: Int32 = 0
+        let code = sqlite3_wal_checkpoint_v2(database.pointer, nil, mode.rawValue, &frames, &copiedFrameCount)
         if code & 0xFF != SQLITE_BUSY { try database.check(code) }
-        return Checkpoint(isBusy: code != SQLITE_OK, frames: Int(frames), copied: Int(copied))
+        return Checkpoint(isBusy: code != SQLITE_OK, frames: Int(frames), copiedFrameCount: Int(copiedFrameCount))
     }
 
-    private static func flags(_ access: Access) -> Int32 {
+    private static func openFlags(_ access: Access) -> Int32 {
         let common = SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_PRIVATECACHE | SQLITE_OPEN_EXRESCODE | SQLITE_OPEN_URI
         return common | (access == .readWrite ? SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE : SQLITE_OPEN_READONLY)
     }
@@ -250,8 +251,8 @@ package struct Checkpoint: Hashable, Sendable {
     /// Frames in the write-ahead log; -1 if there is no such log.
     package let frames: Int
     /// The number of write-ahead log frames that have been copied into the database file so far.
-    package let copied: Int
+    package let copiedFrameCount: Int
 
     /// Whether the database file, synced, holds every commit before the checkpoint.
-    package var isComplete: Bool { !isBusy && frames >= 0 && frames == copied }
+    package var isComplete: Bool { !isBusy && frames >= 0 && frames == copiedFrameCount }
 }

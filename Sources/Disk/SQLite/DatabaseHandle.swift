@@ -5,7 +5,7 @@ final class DatabaseHandle {
     let pointer: OpaquePointer
     let path: String
     /// Frames in the write-ahead log after the last commit, as SQLite has reported them.
-    private(set) var framesInLog = 0
+    private(set) var walFrameCount = 0
     /// The number of commits that wrote something.
     private(set) var commitCount = 0
     var hasUnparsableSchema = false
@@ -38,7 +38,7 @@ final class DatabaseHandle {
             { context, _, _, frames in
                 guard let context else { return SQLITE_OK }
                 let handle = Unmanaged<DatabaseHandle>.fromOpaque(context).takeUnretainedValue()
-                handle.framesInLog = Int(frames)
+                handle.walFrameCount = Int(frames)
                 handle.commitCount += 1
                 return SQLITE_OK
             }, Unmanaged.passUnretained(self).toOpaque())

@@ -12,10 +12,10 @@ package enum HeapTrimmer {
     /// 10 ms or more, so it waits until the process is nearly idle.
     package static func scheduleTrim() {
         guard !isTrimScheduled.exchange(true, ordering: .relaxed) else { return }
-        DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(9)) { trimWhenIdle(after: IdleWait(cpuTime: cpuTime)) }
+        DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(9)) { trimWhenIdle(after: WaitForIdleCPU(cpuTime: cpuTime)) }
     }
 
-    private static func trimWhenIdle(after lull: IdleWait) {
+    private static func trimWhenIdle(after lull: WaitForIdleCPU) {
         DispatchQueue.global().asyncAfter(deadline: .now() + .seconds(1)) {
             if let later = lull.remainingWait(afterSecondWith: cpuTime) { return trimWhenIdle(after: later) }
             isTrimScheduled.store(false, ordering: .relaxed)
@@ -31,7 +31,7 @@ package enum HeapTrimmer {
 }
 
 /// Waits for a second in which the process uses little CPU time. Under sustained load it gives up after ten minutes.
-package struct IdleWait: Sendable {
+package struct WaitForIdleCPU: Sendable {
     private static let busyCPUTimePerSecond = Duration.milliseconds(100)
 
     private let cpuTime: Duration
@@ -43,7 +43,7 @@ package struct IdleWait: Sendable {
     }
 
     /// Call this once a second with the process's total CPU time. Returns the remaining wait, or nil if the process is idle or time is up.
-    package func remainingWait(afterSecondWith now: Duration) -> IdleWait? {
-        now - cpuTime < Self.busyCPUTimePerSecond || secondsLeft <= 1 ? nil : IdleWait(cpuTime: now, secondsLeft: secondsLeft - 1)
+    package func remainingWait(afterSecondWith now: Duration) -> WaitForIdleCPU? {
+        now - cpuTime < Self.busyCPUTimePerSecond || secondsLeft <= 1 ? nil : WaitForIdleCPU(cpuTime: now, secondsLeft: secondsLeft - 1)
     }
 }

@@ -5,9 +5,9 @@ import Glibc
 /// connections, or nil if this SQLite has no `unix` VFS.
 package enum LayeredVFS {
     package static let plain: String? = register("decree") { LayeredVFS.open($1, $2, $3, $4, pacing: nil) }
-    package static let paced: String? = register("decree-paced") { LayeredVFS.open($1, $2, $3, $4, pacing: FileLayer.Pacing()) }
+    package static let paced: String? = register("decree-paced") { LayeredVFS.open($1, $2, $3, $4, pacing: FileLayer.WritePacing()) }
 
-    private typealias Open =
+    private typealias OpenFunction =
         @convention(c) (
             UnsafeMutablePointer<sqlite3_vfs>?, UnsafePointer<CChar>?, UnsafeMutablePointer<sqlite3_file>?, Int32,
             UnsafeMutablePointer<Int32>?
@@ -16,7 +16,7 @@ package enum LayeredVFS {
     /// The underlying VFS, which lives as long as the process.
     private static var baseVFS: UnsafeMutablePointer<sqlite3_vfs>? { sqlite3_vfs_find("unix") }
 
-    private static func register(_ name: String, open: Open) -> String? {
+    private static func register(_ name: String, open: OpenFunction) -> String? {
         _ = SQLiteLibrary.initializeOnce
         guard let baseVFS else { return nil }
         let table: UnsafeMutablePointer<sqlite3_vfs> = .allocate(capacity: 1)
@@ -28,7 +28,7 @@ package enum LayeredVFS {
 
     private static func open(
         _ path: UnsafePointer<CChar>?, _ file: UnsafeMutablePointer<sqlite3_file>?, _ flags: Int32,
-        _ outFlags: UnsafeMutablePointer<Int32>?, pacing: FileLayer.Pacing?
+        _ outFlags: UnsafeMutablePointer<Int32>?, pacing: FileLayer.WritePacing?
     ) -> Int32 {
         guard let baseVFS, let file else { return SQLITE_CANTOPEN }
         if flags & SQLITE_OPEN_MAIN_DB != 0, flags & SQLITE_OPEN_CREATE != 0, let path { createIfMissing(path) }
@@ -37,7 +37,7 @@ package enum LayeredVFS {
         if flags & SQLITE_OPEN_WAL != 0, let path, FileLayer.isWritable(sqlite3_database_file_object(path)), !syncDirectory(of: path) {
             _ = file.pointee.pMethods.pointee.xClose(file)
             file.pointee.pMethods = nil
-            return SQLiteError.directorySync
+            return SQLiteError.directorySyncFailedCode
         }
         FileLayer.add(to: file, path: path, flags: flags, pacing: pacing)
         return code

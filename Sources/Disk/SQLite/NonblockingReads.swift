@@ -14,11 +14,11 @@ package final class NonblockingReads {
         case needsBlockingRead
     }
 
-    private typealias Read = @convention(c) (Int32, UnsafeMutableRawPointer?, Int, Int) -> Int
+    private typealias ReadFunction = @convention(c) (Int32, UnsafeMutableRawPointer?, Int, Int) -> Int
 
     /// Why the first read since `begin` was refused, or nil if none was.
     private var refusal: Refusal?
-    private var pagesLeft = 0
+    private var remainingPageBudget = 0
     /// Whether the neighbouring pages are prefetched too when a read finds that its page is not in the kernel's cache.
     package var prefetchesNeighbours = true
     private var lastPrefetchWindow: Int?
@@ -36,15 +36,16 @@ package final class NonblockingReads {
     }()
 
     /// The name under which SQLite's VFS knows `pread`, and the function that the hook replaces. Nil if this SQLite reads in another way.
-    private static let originalSystemCall: (name: String, read: Read)? = {
+    private static let originalSystemCall: (name: String, read: ReadFunction)? = {
         guard let unix = sqlite3_vfs_find("unix"), unix.pointee.iVersion >= 3, let find = unix.pointee.xGetSystemCall else { return nil }
-        return ["pread", "pread64"].lazy.compactMap { name in find(unix, name).map { (name, unsafeBitCast($0, to: Read.self)) } }.first
+        return ["pread", "pread64"].lazy.compactMap { name in find(unix, name).map { (name, unsafeBitCast($0, to: ReadFunction.self)) } }
+            .first
     }()
 
     package static let isAvailable: Bool = {
         _ = SQLiteLibrary.initializeOnce
         guard let unix = sqlite3_vfs_find("unix"), let originalSystemCall else { return false }
-        let hook: Read = { NonblockingReads.read($0, into: $1, count: $2, at: $3) }
+        let hook: ReadFunction = { NonblockingReads.read($0, into: $1, count: $2, at: $3) }
         return unix.pointee.xSetSystemCall(unix, originalSystemCall.name, unsafeBitCast(hook, to: sqlite3_syscall_ptr.self)) == SQLITE_OK
     }()
 
@@ -59,7 +60,7 @@ package final class NonblockingReads {
 
     /// Makes this thread's reads nonblocking until `end`, and allows at most `pageCount` of them.
     package func begin(pageCount: Int) {
-        pagesLeft = pageCount
+        remainingPageBudget = pageCount
         pthread_setspecific(Self.threadLocalKey, Unmanaged.passUnretained(self).toOpaque())
     }
 
@@ -71,7 +72,7 @@ package final class NonblockingReads {
     package func refuse(_ reason: Refusal) { refusal = refusal ?? reason }
 
     /// Runs a rare read that must succeed, and lets it block even if this thread's reads are nonblocking.
-    static func allowingBlocking<Result>(_ read: () -> Result) -> Result {
+    static func withBlockingAllowed<Result>(_ read: () -> Result) -> Result {
         let own = pthread_getspecific(threadLocalKey)
         pthread_setspecific(threadLocalKey, nil)
         defer { pthread_setspecific(threadLocalKey, own) }
@@ -80,8 +81,8 @@ package final class NonblockingReads {
 
     /// Runs a VFS read, and reports any failure as `SQLITE_BUSY`, since an I/O error would end the reader's transaction.
     func perform(_ read: () -> Int32) -> Int32 {
-        pagesLeft -= 1
-        if pagesLeft >= 0, read() == SQLITE_OK { return SQLITE_OK }
+        remainingPageBudget -= 1
+        if remainingPageBudget >= 0, read() == SQLITE_OK { return SQLITE_OK }
         refuse(.needsBlockingRead)
         return SQLITE_BUSY
     }

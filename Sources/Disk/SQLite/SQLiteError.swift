@@ -6,22 +6,22 @@ struct SQLiteError: CustomStringConvertible {
     /// `SQLITE_IOERR_WRITE`, a macro that Swift does not import.
     private static let write = SQLITE_IOERR | 3 << 8
     /// `SQLITE_IOERR_SHMSIZE`: the index of the write-ahead log could not grow.
-    private static let sharedMemorySize = SQLITE_IOERR | 19 << 8
+    private static let walIndexGrowthFailedCode = SQLITE_IOERR | 19 << 8
 
     /// `SQLITE_IOERR_DIR_FSYNC`: syncing a directory has failed.
-    static let directorySync = SQLITE_IOERR | 5 << 8
+    static let directorySyncFailedCode = SQLITE_IOERR | 5 << 8
     /// `SQLITE_IOERR_SHORT_READ`: the file ends early, and the rest of the buffer has zeros.
-    static let shortRead = SQLITE_IOERR | 2 << 8
+    static let shortReadCode = SQLITE_IOERR | 2 << 8
     /// A page does not match its checksum. This is `SQLITE_IOERR_DATA`, which SQLite reserves for VFS layers that check pages.
-    static let pageMismatch = SQLITE_IOERR | 32 << 8
+    static let pageMismatchCode = SQLITE_IOERR | 32 << 8
     /// The WAL index (`-shm`) is wrong, although the other files may be intact. This is `SQLITE_IOERR_VNODE`, which SQLite reserves for
     /// extensions.
-    static let indexMismatch = SQLITE_IOERR | 27 << 8
+    static let walIndexMismatchCode = SQLITE_IOERR | 27 << 8
     /// SQLite made a call that `FileLayer` does not support, although the files may be intact. This reuses `SQLITE_IOERR_CONVPATH`, which
     /// SQLite itself returns only on Windows.
-    static let unsupportedCall = SQLITE_IOERR | 26 << 8
+    static let unsupportedCallCode = SQLITE_IOERR | 26 << 8
     /// `SQLITE_IOERR_CORRUPTFS`: the disk can't read a sector. Only statements convert it to `SQLITE_CORRUPT`; other calls return it as is.
-    private static let badSector = SQLITE_IOERR | 33 << 8
+    private static let badSectorCode = SQLITE_IOERR | 33 << 8
 
     /// SQLite's extended result code (<https://www.sqlite.org/rescode.html>).
     let code: Int32
@@ -33,9 +33,9 @@ struct SQLiteError: CustomStringConvertible {
         self.code = code
         self.message =
             switch code {
-            case Self.pageMismatch: "a page does not match its sum"
-            case Self.indexMismatch: "its -shm does not match its -wal, and is made again when the file is next opened"
-            case Self.unsupportedCall:
+            case Self.pageMismatchCode: "a page does not match its sum"
+            case Self.walIndexMismatchCode: "its -shm does not match its -wal, and is made again when the file is next opened"
+            case Self.unsupportedCallCode:
                 "this system's SQLite \(SQLiteLibrary.version) uses its files in a way that this decree does not support"
             default: message
             }
@@ -54,7 +54,7 @@ struct SQLiteError: CustomStringConvertible {
     /// or if it can't create or extend a file.
     init(code: Int32, systemError: Int32, message: String) {
         let isOutOfSpace = systemError == ENOSPC || systemError == EDQUOT
-        let allocatesSpace = code == Self.write || code == Self.sharedMemorySize || code & 0xFF == SQLITE_CANTOPEN
+        let allocatesSpace = code == Self.write || code == Self.walIndexGrowthFailedCode || code & 0xFF == SQLITE_CANTOPEN
         self.init(code: isOutOfSpace && allocatesSpace ? SQLITE_FULL : code, message: message)
         if code & 0xFF == SQLITE_CANTOPEN { descriptorShortage = DescriptorShortage(errorNumber: systemError) }
     }
@@ -72,7 +72,7 @@ struct SQLiteError: CustomStringConvertible {
         case SQLITE_BUSY, SQLITE_LOCKED: .busy
         case SQLITE_FULL: .full
         case SQLITE_CORRUPT, SQLITE_NOTADB: .damaged
-        case SQLITE_IOERR where code == Self.pageMismatch || code == Self.badSector: .damaged
+        case SQLITE_IOERR where code == Self.pageMismatchCode || code == Self.badSectorCode: .damaged
         // Decree's own statements always satisfy the schema's constraints and types, so these errors mean that the file is damaged.
         case SQLITE_CONSTRAINT, SQLITE_MISMATCH: .damaged
         case SQLITE_ERROR: indicatesChangedSchema ? .damaged : .other

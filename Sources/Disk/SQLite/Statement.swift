@@ -6,7 +6,7 @@ package struct Statement: ~Copyable {
     /// The database's path, for error messages.
     package let path: String
 
-    private static var transient: sqlite3_destructor_type { unsafeBitCast(-1, to: sqlite3_destructor_type.self) }
+    private static var sqliteTransient: sqlite3_destructor_type { unsafeBitCast(-1, to: sqlite3_destructor_type.self) }
 
     init(_ pointer: OpaquePointer, path: String) {
         self.pointer = pointer
@@ -18,7 +18,7 @@ package struct Statement: ~Copyable {
     }
 
     package borrowing func bind(_ value: Int64, at index: Int32) throws(StorageError) {
-        try check(sqlite3_bind_int64(pointer, index, value))
+        try throwUnlessOK(sqlite3_bind_int64(pointer, index, value))
     }
 
     /// Binds the same 64 bits as a signed number, since SQLite's integers are signed.
@@ -28,21 +28,21 @@ package struct Statement: ~Copyable {
 
     /// Binds the number, or NULL if it is nil.
     package borrowing func bind(_ value: UInt64?, at index: Int32) throws(StorageError) {
-        if let value { try bind(value, at: index) } else { try check(sqlite3_bind_null(pointer, index)) }
+        if let value { try bind(value, at: index) } else { try throwUnlessOK(sqlite3_bind_null(pointer, index)) }
     }
 
     /// Binds a copy of the text to the parameter at `index`.
     package borrowing func bind(_ text: String, at index: Int32) throws(StorageError) {
-        try check(sqlite3_bind_text(pointer, index, text, -1, Self.transient))
+        try throwUnlessOK(sqlite3_bind_text(pointer, index, text, -1, Self.sqliteTransient))
     }
 
     /// Binds a blob. Unless `isCopied`, the bytes must stay valid until the statement is reset.
     package borrowing func bind(_ bytes: UnsafeRawBufferPointer, at index: Int32, isCopied: Bool = false) throws(StorageError) {
         // SQLite would bind a null pointer as NULL, which is not the empty blob.
         guard let start = bytes.baseAddress, bytes.count > 0 else {
-            return try check(sqlite3_bind_zeroblob(pointer, index, 0))
+            return try throwUnlessOK(sqlite3_bind_zeroblob(pointer, index, 0))
         }
-        try check(sqlite3_bind_blob64(pointer, index, start, UInt64(bytes.count), isCopied ? Self.transient : nil))
+        try throwUnlessOK(sqlite3_bind_blob64(pointer, index, start, UInt64(bytes.count), isCopied ? Self.sqliteTransient : nil))
     }
 
     /// Binds bytes without a copy, for as long as `body` runs. Then it resets the statement.
@@ -62,7 +62,7 @@ package struct Statement: ~Copyable {
         case SQLITE_ROW: return true
         case SQLITE_DONE: return false
         case let code:
-            let error = failure(code)
+            let error = makeError(code)
             reset()
             throw error
         }
@@ -75,7 +75,7 @@ package struct Statement: ~Copyable {
     }
 
     /// Binds `values` to consecutive parameters starting at `first`, and runs the statement. The variadic list costs an allocation.
-    package borrowing func run(with values: any Parameter..., from first: Int32 = 1) throws(StorageError) {
+    package borrowing func run(with values: any SQLParameter..., from first: Int32 = 1) throws(StorageError) {
         for (offset, value) in values.enumerated() { try value.bind(to: self, at: first + Int32(offset)) }
         try run()
     }
@@ -138,35 +138,35 @@ package struct Statement: ~Copyable {
         return try body(UnsafeRawBufferPointer(start: start, count: Int(sqlite3_column_bytes(pointer, column))))
     }
 
-    @inline(never) private borrowing func failure(_ code: Int32) -> StorageError {
+    @inline(never) private borrowing func makeError(_ code: Int32) -> StorageError {
         StorageError(SQLiteError(code: code, database: sqlite3_db_handle(pointer)), path: path)
     }
 
-    private borrowing func check(_ code: Int32) throws(StorageError) {
-        if code != SQLITE_OK { throw failure(code) }
+    private borrowing func throwUnlessOK(_ code: Int32) throws(StorageError) {
+        if code != SQLITE_OK { throw makeError(code) }
     }
 }
 
 /// A value that `Statement.run(with:)` can bind.
-package protocol Parameter {
+package protocol SQLParameter {
     func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError)
 }
 
-extension Int64: Parameter {
+extension Int64: SQLParameter {
     package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) { try statement.bind(self, at: index) }
 }
 
-extension UInt64: Parameter {
+extension UInt64: SQLParameter {
     package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) { try statement.bind(self, at: index) }
 }
 
-extension [UInt8]: Parameter {
+extension [UInt8]: SQLParameter {
     /// Binds a copy of the bytes.
     package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) {
         try span.withUnsafeBytes { (bytes) throws(StorageError) in try statement.bind(bytes, at: index, isCopied: true) }
     }
 }
 
-extension String: Parameter {
+extension String: SQLParameter {
     package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) { try statement.bind(self, at: index) }
 }

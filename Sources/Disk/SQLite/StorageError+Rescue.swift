@@ -20,13 +20,13 @@ extension StorageError {
     private static func salvageCommand(from node: String) -> String {
         // Put the copy beside the node's directory only if that is writable and on the same volume. A service may be confined to its own
         // directory, and a container keeps only its volume.
-        let fitsBeside = access(node + "/..", W_OK) == 0 && volume(of: node) == volume(of: node + "/..")
+        let fitsBeside = access(node + "/..", W_OK) == 0 && volumeID(of: node) == volumeID(of: node + "/..")
         let first = node + (fitsBeside ? ".salvaged" : "/node.salvaged")
         let target = (1...100).lazy.map { $0 == 1 ? first : "\(first)-\($0)" }.first { access($0, F_OK) != 0 } ?? first
         return "decree restore --salvage --from \(shellQuoted(node)) --data \(shellQuoted(target))"
     }
 
-    private static func volume(of path: String) -> UInt? {
+    private static func volumeID(of path: String) -> UInt? {
         var status = stat()
         return stat(path, &status) == 0 ? UInt(status.st_dev) : nil
     }

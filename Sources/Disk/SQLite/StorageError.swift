@@ -50,12 +50,12 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     package static func damaged(_ path: String, _ problem: String) -> StorageError { StorageError(.damaged, "\(path): \(problem)") }
 
     package static func ledgerDamaged(_ path: String, _ problem: String) -> StorageError {
-        var error: StorageError = .ledgerLost(path, problem)
+        var error: StorageError = .ledgerLostData(path, problem)
         error.isLedgerPageDamage = true
         return error
     }
 
-    package static func ledgerLost(_ path: String, _ problem: String) -> StorageError {
+    package static func ledgerLostData(_ path: String, _ problem: String) -> StorageError {
         .damaged(path, "\(problem); \(mustNotVoteAdvice(path))")
     }
 
@@ -102,8 +102,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         // Suspect a lack of inodes even if a few are free, since the failed connection has deleted the companion files that it created.
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
-        case .inputOutput where error.code == SQLiteError.indexMismatch: self.init(.inputOutput, "\(path): \(error); start again")
-        case .inputOutput where error.code == SQLiteError.unsupportedCall:
+        case .inputOutput where error.code == SQLiteError.walIndexMismatchCode: self.init(.inputOutput, "\(path): \(error); start again")
+        case .inputOutput where error.code == SQLiteError.unsupportedCallCode:
             self.init(.inputOutput, "\(path): \(error); upgrade decree, or name a folder with another libsqlite3 in LD_LIBRARY_PATH")
         case .inputOutput: self.init(.inputOutput, "\(path): \(Self.causeAndAdvice(of: error)), then start again")
         case .other, .foreign, .inUse, .newerVersion, .interrupted: self.init(.other, "\(path): \(error)")

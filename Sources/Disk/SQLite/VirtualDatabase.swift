@@ -5,7 +5,7 @@ import Glibc
 /// and can't checkpoint. What it writes stays in memory.
 package final class VirtualDatabase {
     /// Returns the page with this number, counted from 1.
-    package typealias Source = (Int) throws(StorageError) -> [UInt8]
+    package typealias PageSource = (Int) throws(StorageError) -> [UInt8]
 
     /// The file's `pMethods` points to this struct, so `methods` must come first.
     private struct MethodTable {
@@ -13,32 +13,32 @@ package final class VirtualDatabase {
         let database: VirtualDatabase
     }
 
-    private static let pageBytes: Int = LogLayout.pageBytes
+    private static let pageBytes: Int = WALLayout.pageBytes
     /// The header offsets of the write and read version. A value of 2 would make SQLite look for a `-wal`, which `source` already includes.
     private static let formatVersionOffsets: [Int] = [18, 19]
-    private static let uriParameter: String = "decree_pages"
+    private static let uriParameterName: String = "decree_pages"
 
-    private let source: Source
+    private let source: PageSource
     private var byteCount: Int
     private var writtenPages: [Int: [UInt8]] = [:]
     /// The first error that `source` threw. It is kept because SQLite may misreport it as damage, or ignore it.
-    private var failure: StorageError?
+    private var firstSourceError: StorageError?
 
-    private init(pageCount: Int, _ source: @escaping Source) {
+    private init(pageCount: Int, _ source: @escaping PageSource) {
         byteCount = pageCount * Self.pageBytes
         self.source = source
     }
 
     /// Runs `body` on a database with the pages of `source`. `path` only names it in errors. An error from `source` overrides any result.
     package static func withConnection<Value>(
-        path: String, pageCount: Int, source: @escaping Source, _ body: (borrowing Connection) throws(StorageError) -> Value
+        path: String, pageCount: Int, source: @escaping PageSource, _ body: (borrowing Connection) throws(StorageError) -> Value
     ) throws(StorageError) -> Value {
         let database = VirtualDatabase(pageCount: pageCount, source)
-        let query = "\(uriParameter)=\(Int(bitPattern: Unmanaged.passUnretained(database).toOpaque()))"
+        let query = "\(uriParameterName)=\(Int(bitPattern: Unmanaged.passUnretained(database).toOpaque()))"
         let result = Result { () throws(StorageError) in
             try body(Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfsName, query: query))
         }
-        if let failure = database.failure { throw failure }
+        if let firstSourceError = database.firstSourceError { throw firstSourceError }
         return try result.get()
     }
 
@@ -58,7 +58,7 @@ package final class VirtualDatabase {
             let (index, start) = (offset + done).quotientAndRemainder(dividingBy: Self.pageBytes)
             let length = min(count - done, Self.pageBytes - start)
             do { try body(index + 1, start..<start + length, done..<done + length) } catch {
-                failure = failure ?? error
+                firstSourceError = firstSourceError ?? error
                 return SQLITE_IOERR
             }
             done += length
@@ -72,7 +72,7 @@ package final class VirtualDatabase {
         let code = forEachPage(at: offset, count: count) { (number, inPage, inBytes) throws(StorageError) in
             try page(number)[inPage].withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: bytes[inBytes]).copyMemory(from: $0) }
         }
-        return code == SQLITE_OK && count < bytes.count ? SQLiteError.shortRead : code
+        return code == SQLITE_OK && count < bytes.count ? SQLiteError.shortReadCode : code
     }
 
     private func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
@@ -93,21 +93,21 @@ package final class VirtualDatabase {
         let name = "private-pages"
         _ = SQLiteLibrary.initializeOnce
         guard let baseVFS else { return name }
-        let table: UnsafeMutablePointer<sqlite3_vfs> = .allocate(capacity: 1)
-        table.initialize(to: baseVFS.pointee)
-        table.pointee.zName = UnsafePointer(strdup(name))
-        table.pointee.xOpen = { VirtualDatabase.open($1, $2, flags: $3, outFlags: $4) }
-        table.pointee.xDelete = { _, _, _ in SQLITE_OK }
-        table.pointee.xAccess = { _, _, _, exists in
+        let methodTable: UnsafeMutablePointer<sqlite3_vfs> = .allocate(capacity: 1)
+        methodTable.initialize(to: baseVFS.pointee)
+        methodTable.pointee.zName = UnsafePointer(strdup(name))
+        methodTable.pointee.xOpen = { VirtualDatabase.open($1, $2, flags: $3, outFlags: $4) }
+        methodTable.pointee.xDelete = { _, _, _ in SQLITE_OK }
+        methodTable.pointee.xAccess = { _, _, _, exists in
             exists?.pointee = 0
             return SQLITE_OK
         }
-        table.pointee.xFullPathname = { _, path, capacity, full in
+        methodTable.pointee.xFullPathname = { _, path, capacity, full in
             guard let path, let full, strlen(path) < capacity else { return SQLITE_CANTOPEN }
             strcpy(full, path)
             return SQLITE_OK
         }
-        sqlite3_vfs_register(table, 0)
+        sqlite3_vfs_register(methodTable, 0)
         return name
     }()
 
@@ -120,20 +120,20 @@ package final class VirtualDatabase {
             let temporary = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_DELETEONCLOSE | SQLITE_OPEN_TEMP_JOURNAL
             return baseVFS.pointee.xOpen(baseVFS, nil, file, temporary | SQLITE_OPEN_EXCLUSIVE, outFlags)
         }
-        guard let address = UnsafeRawPointer(bitPattern: Int(sqlite3_uri_int64(path, uriParameter, 0))) else { return SQLITE_CANTOPEN }
-        let table: UnsafeMutablePointer<MethodTable> = .allocate(capacity: 1)
-        table.initialize(to: MethodTable(methods: methods, database: Unmanaged.fromOpaque(address).takeUnretainedValue()))
-        file.pointee.pMethods = UnsafeRawPointer(table).assumingMemoryBound(to: sqlite3_io_methods.self)
+        guard let address = UnsafeRawPointer(bitPattern: Int(sqlite3_uri_int64(path, uriParameterName, 0))) else { return SQLITE_CANTOPEN }
+        let methodTable: UnsafeMutablePointer<MethodTable> = .allocate(capacity: 1)
+        methodTable.initialize(to: MethodTable(methods: methods, database: Unmanaged.fromOpaque(address).takeUnretainedValue()))
+        file.pointee.pMethods = UnsafeRawPointer(methodTable).assumingMemoryBound(to: sqlite3_io_methods.self)
         outFlags?.pointee = flags
         return SQLITE_OK
     }
 
-    private static func table(of file: UnsafeMutablePointer<sqlite3_file>?) -> UnsafeMutablePointer<MethodTable> {
+    private static func methodTable(of file: UnsafeMutablePointer<sqlite3_file>?) -> UnsafeMutablePointer<MethodTable> {
         guard let methods = file?.pointee.pMethods else { preconditionFailure("SQLite calls the methods of open files only") }
         return UnsafeMutableRawPointer(mutating: methods).assumingMemoryBound(to: MethodTable.self)
     }
 
-    private static func of(_ file: UnsafeMutablePointer<sqlite3_file>?) -> VirtualDatabase { table(of: file).pointee.database }
+    private static func of(_ file: UnsafeMutablePointer<sqlite3_file>?) -> VirtualDatabase { methodTable(of: file).pointee.database }
 
     private static var methods: sqlite3_io_methods {
         var methods = sqlite3_io_methods()
@@ -153,7 +153,7 @@ package final class VirtualDatabase {
             return SQLITE_OK
         }
         methods.xClose = { file in
-            VirtualDatabase.table(of: file).deinitialize(count: 1).deallocate()
+            VirtualDatabase.methodTable(of: file).deinitialize(count: 1).deallocate()
             return SQLITE_OK
         }
         methods.xSync = { _, _ in SQLITE_OK }

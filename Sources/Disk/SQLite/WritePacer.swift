@@ -3,8 +3,8 @@
 /// The writer sleeps three times as long as the sync took, but for at most half a second in every five seconds (about the duration of one
 /// batch). So even a writer that is always busy loses little throughput.
 package struct WritePacer {
-    package static let sleepMax = Duration.milliseconds(10)
-    package static let window = Duration.seconds(5)
+    package static let singleSleepMax = Duration.milliseconds(10)
+    package static let budgetPeriod = Duration.seconds(5)
     package static let sleepPerWindowMax = Duration.milliseconds(500)
 
     private var windowStart: ContinuousClock.Instant
@@ -16,11 +16,11 @@ package struct WritePacer {
 
     /// Returns how long to sleep. `sync` is how long the last sync took.
     package mutating func sleepDuration(after sync: Duration, at now: ContinuousClock.Instant) -> Duration {
-        if now - windowStart >= Self.window {
+        if now - windowStart >= Self.budgetPeriod {
             windowStart = now
             sleptInWindow = .zero
         }
-        let sleepDuration = min(sync * 3, Self.sleepMax, Self.sleepPerWindowMax - sleptInWindow)
+        let sleepDuration = min(sync * 3, Self.singleSleepMax, Self.sleepPerWindowMax - sleptInWindow)
         sleptInWindow += sleepDuration
         return sleepDuration
     }

@@ -75,7 +75,7 @@ package struct Authority: Sendable {
                 if failures.isEmpty {
                     "is not from this cluster's authority"
                 } else if !TLSExtensionsPolicy.allowsTLS(leaf) {
-                    "is refused: \(TLSExtensionsPolicy.wrongUsage)"
+                    "is refused: \(TLSExtensionsPolicy.wrongUsageReason)"
                 } else {
                     "is refused: an issuer lacks CA:TRUE, or its path length or name constraints forbid it; openssl verify says which"
                 }
@@ -119,12 +119,12 @@ package struct Authority: Sendable {
 
 /// A policy that accepts a critical subject alternative name, and a critical extended key usage if that allows TLS.
 private struct TLSExtensionsPolicy: VerifierPolicy {
-    static let wrongUsage: String = "its extended key usage has neither serverAuth nor clientAuth"
+    static let wrongUsageReason: String = "its extended key usage has neither serverAuth nor clientAuth"
 
     let verifyingCriticalExtensions: [ASN1ObjectIdentifier] = [.X509ExtensionID.subjectAlternativeName, .X509ExtensionID.extendedKeyUsage]
 
     func chainMeetsPolicyRequirements(chain: UnverifiedCertificateChain) -> PolicyEvaluationResult {
-        Self.allowsTLS(chain.leaf) ? .meetsPolicy : .failsToMeetPolicy(reason: Self.wrongUsage)
+        Self.allowsTLS(chain.leaf) ? .meetsPolicy : .failsToMeetPolicy(reason: Self.wrongUsageReason)
     }
 
     static func allowsTLS(_ leaf: Certificate) -> Bool {

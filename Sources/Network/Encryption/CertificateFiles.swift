@@ -32,15 +32,17 @@ struct CertificateFiles {
         do { key = try NIOSSLPrivateKey(bytes: keyBytes, format: .pem) } catch {
             throw EncryptionProblem("\(keyPath) has no private key in PEM form, one with a password, or one of Ed448, secp256k1 or RSA-PSS")
         }
-        guard let own = chain.first else { throw EncryptionProblem("\(path) has no certificate in PEM form") }
-        guard let certificate = Certificate(own) else { throw EncryptionProblem("\(path) \(Certificate.unsupportedAlgorithmText)") }
+        guard let nodeCertificate = chain.first else { throw EncryptionProblem("\(path) has no certificate in PEM form") }
+        guard let certificate = Certificate(nodeCertificate) else {
+            throw EncryptionProblem("\(path) \(Certificate.unsupportedAlgorithmText)")
+        }
         guard certificate.nodeNames.contains(node) else {
             throw EncryptionProblem(
                 "\(path) is the certificate of \(certificate.nodeNames.first ?? "nobody"), and not of \(node): it needs that DNS name")
         }
         self.certificate = certificate
         let issuers = authority.issuers(of: chain.compactMap(Certificate.init))
-        expiry = CertificateExpiry(own: certificate.notValidAfter, authority: issuers.map(\.notValidAfter).min())
+        expiry = CertificateExpiry(nodeCertificate: certificate.notValidAfter, authority: issuers.map(\.notValidAfter).min())
     }
 
     /// Why peers that trust the same authority would refuse this node's certificate. Nil if they would accept it.

@@ -5,14 +5,14 @@ import X509
 
 /// Creates a cluster's certificate authority, and the certificates that it signs. All keys are P-256.
 package struct CertificateMaker {
-    private static let authorityDays = 3650
+    private static let authorityValidityDays = 3650
 
     private let certificate: Certificate
     private let key: P256.Signing.PrivateKey
     private let now: Date
 
     /// A certificate and its private key, in PEM form.
-    package struct Pair {
+    package struct CertificateAndKey {
         package let certificate: String
         package let key: String
 
@@ -28,7 +28,7 @@ package struct CertificateMaker {
         let name = try DistinguishedName { CommonName("Decree cluster \(cluster)") }
         certificate = try Certificate(
             version: .v3, serialNumber: Certificate.SerialNumber(), publicKey: Certificate.PublicKey(key.publicKey),
-            notValidBefore: now - 3600, notValidAfter: now + Double(Self.authorityDays * 86_400), issuer: name, subject: name,
+            notValidBefore: now - 3600, notValidAfter: now + Double(Self.authorityValidityDays * 86_400), issuer: name, subject: name,
             signatureAlgorithm: .ecdsaWithSHA256,
             extensions: try Certificate.Extensions {
                 Critical(BasicConstraints.isCertificateAuthority(maxPathLength: nil))
@@ -39,7 +39,7 @@ package struct CertificateMaker {
         self.now = now
     }
 
-    package init(_ pair: Pair, now: Date) throws {
+    package init(_ pair: CertificateAndKey, now: Date) throws {
         certificate = try Certificate(pemEncoded: pair.certificate)
         key = try P256.Signing.PrivateKey(pemRepresentation: pair.key)
         self.now = now
@@ -51,12 +51,12 @@ package struct CertificateMaker {
     /// Whether the private key matches the authority's certificate. If not, nothing that it signs would be accepted.
     package var keyMatchesCertificate: Bool { certificate.publicKey == Certificate.PublicKey(key.publicKey) }
 
-    package func authority() throws -> Pair {
-        Pair(certificate: try certificate.serializeAsPEM().pemString + "\n", key: key.pemRepresentation + "\n")
+    package func authority() throws -> CertificateAndKey {
+        CertificateAndKey(certificate: try certificate.serializeAsPEM().pemString + "\n", key: key.pemRepresentation + "\n")
     }
 
     /// Issues a certificate. `hosts` are the addresses at which others reach the node, and are empty for a client.
-    package func make(name: String, hosts: [String], days: Int) throws -> Pair {
+    package func make(name: String, hosts: [String], days: Int) throws -> CertificateAndKey {
         let own = P256.Signing.PrivateKey()
         let names = hosts.map { host -> GeneralName in
             Self.bytes(ofAddress: host).map { .ipAddress(ASN1OctetString(contentBytes: $0[...])) } ?? .dnsName(host)
@@ -72,7 +72,7 @@ package struct CertificateMaker {
                 try AuthorityKeyIdentifier(keyIdentifier: certificate.extensions.subjectKeyIdentifier?.keyIdentifier)
                 if !names.isEmpty { SubjectAlternativeNames(names) }
             }, issuerPrivateKey: Certificate.PrivateKey(key))
-        return Pair(certificate: try leaf.serializeAsPEM().pemString + "\n", key: own.pemRepresentation + "\n")
+        return CertificateAndKey(certificate: try leaf.serializeAsPEM().pemString + "\n", key: own.pemRepresentation + "\n")
     }
 
     /// The bytes of an IPv4 or IPv6 address. Nil if `host` is a name.

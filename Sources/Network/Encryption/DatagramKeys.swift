@@ -7,7 +7,7 @@ package import NIOCore
 package enum SealedDatagram {
     package static let magic: UInt32 = 0x5852_4344
     static let headerByteCount = 18
-    package static let overhead = headerByteCount + 16
+    package static let overheadBytes = headerByteCount + 16
 
     package static func isSealed(_ datagram: ByteBuffer) -> Bool {
         datagram.getInteger(at: datagram.readerIndex, endianness: .little, as: UInt32.self) == magic
@@ -45,41 +45,41 @@ package struct DatagramSealer {
     private static let lifetime = TimeAmount.hours(1)
 
     private let sender: UInt16
-    private var current: Key?
+    private var currentKey: Key?
     /// The new key that the peer has not confirmed yet, and the number of the probe whose echo will confirm it.
-    private var next: (key: Key, probe: UInt64)?
+    private var unconfirmed: (key: Key, probe: UInt64)?
     private var renewedAt = NIODeadline.distantPast
 
     package init(sender: UInt16) { self.sender = sender }
 
-    package var isReady: Bool { current != nil }
+    package var isReady: Bool { currentKey != nil }
 
-    package func needsKey(at now: NIODeadline) -> Bool { next == nil && now - renewedAt > Self.lifetime }
+    package func needsKey(at now: NIODeadline) -> Bool { unconfirmed == nil && now - renewedAt > Self.lifetime }
 
     /// Creates a key to send to the peer before `probe`. The peer's echo of that probe confirms that it has the key.
     package mutating func makeKey(before probe: UInt64, at now: NIODeadline) -> DatagramKey {
         let key = SymmetricKey(size: .bits256)
         // Key numbers start at random, so that a peer does not confuse this key with one from before this node restarted.
-        let number = (next?.key.number ?? current?.number ?? .random(in: 0...UInt32.max)) &+ 1
-        next = (Key(number: number, key: key), probe)
+        let number = (unconfirmed?.key.number ?? currentKey?.number ?? .random(in: 0...UInt32.max)) &+ 1
+        unconfirmed = (Key(number: number, key: key), probe)
         renewedAt = now
         return DatagramKey(number: number, bytes: key.withUnsafeBytes { Array($0) })
     }
 
     package mutating func recordEcho(_ probe: UInt64) {
         // The echo of this or any later probe confirms the key. Probe numbers may wrap around.
-        guard let next, probe &- next.probe < 1 << 32 else { return }
-        current = next.key
-        self.next = nil
+        guard let unconfirmed, probe &- unconfirmed.probe < 1 << 32 else { return }
+        currentKey = unconfirmed.key
+        self.unconfirmed = nil
     }
 
     /// Encrypts a frame. Returns nil if there is no confirmed key yet.
     package mutating func seal(_ frame: ByteBuffer) -> ByteBuffer? {
-        guard var key = current else { return nil }
+        guard var key = currentKey else { return nil }
         key.counter += 1
-        current = key
+        currentKey = key
         var datagram = ByteBuffer()
-        datagram.reserveCapacity(frame.readableBytes + SealedDatagram.overhead)
+        datagram.reserveCapacity(frame.readableBytes + SealedDatagram.overheadBytes)
         datagram.writeMultipleIntegers(SealedDatagram.magic, sender, key.number, key.counter, endianness: .little)
         let header = Array(datagram.readableBytesView)
         let sealed = frame.withUnsafeReadableBytes { bytes in
@@ -106,7 +106,7 @@ package struct DatagramOpener {
     private struct Key {
         let number: UInt32
         let key: SymmetricKey
-        var received = ReplayWindow()
+        var replayWindow = ReplayWindow()
     }
 
     /// The peer's last two keys. During a key renewal, datagrams with the previous key are still in flight.
@@ -124,7 +124,7 @@ package struct DatagramOpener {
             let (number, counter) = datagram.getMultipleIntegers(at: datagram.readerIndex + 6)
         else { throw .forged }
         guard let place = keys.firstIndex(where: { $0.number == number }) else { throw .unknownKey }
-        guard keys[place].received.isNew(counter) else { throw .replayed }
+        guard keys[place].replayWindow.isNew(counter) else { throw .replayed }
         let key = keys[place].key
         let frame = rest.withUnsafeReadableBytes { bytes -> Data? in
             let text = bytes.dropLast(16)
@@ -134,7 +134,7 @@ package struct DatagramOpener {
             return try? AES.GCM.open(box, using: key, authenticating: header)
         }
         guard let frame else { throw .forged }
-        keys[place].received.insert(counter)
+        keys[place].replayWindow.insert(counter)
         return ByteBuffer(bytes: frame)
     }
 }
@@ -153,22 +153,22 @@ struct ReplayWindow {
     private static let wordCount: UInt64 = 16
 
     /// A ring buffer of bit masks. Each has one bit for each of 64 counters.
-    private var words = [UInt64](repeating: 0, count: Int(wordCount))
+    private var bitMasks = [UInt64](repeating: 0, count: Int(wordCount))
     private var highestWord: UInt64 = 0
 
     func isNew(_ counter: UInt64) -> Bool {
         let word = counter / 64
         if word > highestWord { return true }
         guard highestWord - word < Self.wordCount else { return false }
-        return words[Int(word % Self.wordCount)] >> (counter % 64) & 1 == 0
+        return bitMasks[Int(word % Self.wordCount)] >> (counter % 64) & 1 == 0
     }
 
     mutating func insert(_ counter: UInt64) {
         let word = counter / 64
         if word > highestWord {
-            for fresh in 0..<min(word - highestWord, Self.wordCount) { words[Int((word - fresh) % Self.wordCount)] = 0 }
+            for fresh in 0..<min(word - highestWord, Self.wordCount) { bitMasks[Int((word - fresh) % Self.wordCount)] = 0 }
             highestWord = word
         }
-        if highestWord - word < Self.wordCount { words[Int(word % Self.wordCount)] |= 1 << (counter % 64) }
+        if highestWord - word < Self.wordCount { bitMasks[Int(word % Self.wordCount)] |= 1 << (counter % 64) }
     }
 }

@@ -11,7 +11,7 @@ package final class EncryptionDetector: ChannelInboundHandler, RemovableChannelH
     private let acceptsPlaintext: Bool
     private let makeHandler: () -> any ChannelHandler
     private let rejectPlain: (any Channel) -> Void
-    private var isDecided = false
+    private var hasDetectedProtocol = false
 
     /// `rejectPlain` is called if TLS is required and the other side does not use it. It must close the connection.
     package init(acceptsPlaintext: Bool, makeHandler: @escaping () -> any ChannelHandler, rejectPlain: @escaping (any Channel) -> Void) {
@@ -21,10 +21,10 @@ package final class EncryptionDetector: ChannelInboundHandler, RemovableChannelH
     }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isDecided else { return context.fireChannelRead(data) }
+        guard !hasDetectedProtocol else { return context.fireChannelRead(data) }
         let bytes = unwrapInboundIn(data)
         guard let first = bytes.readableBytesView.first else { return }
-        isDecided = true
+        hasDetectedProtocol = true
         if first == Self.handshakeRecordType {
             do { try context.pipeline.syncOperations.addHandler(makeHandler(), position: .after(self)) } catch {
                 return context.close(promise: nil)

@@ -7,7 +7,7 @@ final class HTTPConnection: ChannelInboundHandler {
     typealias OutboundOut = HTTPServerResponsePart
 
     private let state: HTTPServer.State
-    private let respond: HTTPServer.Respond
+    private let respond: HTTPServer.RequestHandler
     private let sizeLimiter: RequestSizeLimiter
     /// The access rules; nil if the client needs no login.
     private var access: HTTPAccess?
@@ -17,23 +17,24 @@ final class HTTPConnection: ChannelInboundHandler {
     private var isAnswering = false
     /// Whether the final response, which says why the connection closes, has been sent.
     private var isClosing = false
-    private var deadline: Scheduled<Void>?
+    private var closeTimer: Scheduled<Void>?
 
-    static func add(to channel: any Channel, _ state: HTTPServer.State, _ access: HTTPAccess?, respond: @escaping HTTPServer.Respond) throws
+    static func add(to channel: any Channel, _ state: HTTPServer.State, _ access: HTTPAccess?, respond: @escaping HTTPServer.RequestHandler)
+        throws
     {
         let sizeLimiter = RequestSizeLimiter(bytesMax: state.limits.requestBytesMax)
         let connection = HTTPConnection(state, sizeLimiter, respond)
         connection.access = access
-        if let encrypt = access?.encrypt {
+        if let makeTLSHandler = access?.makeTLSHandler {
             let shared = NIOLoopBound<HTTPConnection>(connection, eventLoop: channel.eventLoop)
-            try channel.pipeline.syncOperations.addHandler(encrypt { shared.value.access = nil })
+            try channel.pipeline.syncOperations.addHandler(makeTLSHandler { shared.value.access = nil })
         }
         try channel.pipeline.syncOperations.addHandlers([
             HTTPResponseEncoder(), sizeLimiter, ByteToMessageHandler(HTTPRequestDecoder()), connection,
         ])
     }
 
-    private init(_ state: HTTPServer.State, _ sizeLimiter: RequestSizeLimiter, _ respond: @escaping HTTPServer.Respond) {
+    private init(_ state: HTTPServer.State, _ sizeLimiter: RequestSizeLimiter, _ respond: @escaping HTTPServer.RequestHandler) {
         self.state = state
         self.respond = respond
         self.sizeLimiter = sizeLimiter
@@ -50,7 +51,7 @@ final class HTTPConnection: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        deadline?.cancel()
+        closeTimer?.cancel()
         sizeLimiter.onRequestStart = {}
         state.connections[ObjectIdentifier(context.channel)] = nil
     }
@@ -63,20 +64,20 @@ final class HTTPConnection: ChannelInboundHandler {
         case .end:
             guard let request = request.take() else { return }
             queuedRequests.append(request)
-            answerNext(context)
+            answerNextRequest(context)
         }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         switch error {
-        case is RequestSizeLimiter.Exceeded:
+        case is RequestSizeLimiter.SizeLimitExceeded:
             sendLastAnswer(context, with: .line("a request may have \(state.limits.requestBytesMax) bytes", status: 431))
         case is HTTPParserError: sendLastAnswer(context, with: .line("this port speaks HTTP: send GET /", status: 400))
         default: context.close(promise: nil)
         }
     }
 
-    private func answerNext(_ context: ChannelHandlerContext) {
+    private func answerNextRequest(_ context: ChannelHandlerContext) {
         guard !isAnswering, !isClosing, !queuedRequests.isEmpty else { return }
         isAnswering = true
         let request = queuedRequests.removeFirst()
@@ -122,16 +123,16 @@ final class HTTPConnection: ChannelInboundHandler {
                 close(context.value, after: state.limits.idleTimeout)
                 sizeLimiter.reset()
             } else {
-                answerNext(context.value)
+                answerNextRequest(context.value)
             }
         }
     }
 
     /// Schedules the closing of the connection, and cancels the previous deadline.
     private func close(_ context: ChannelHandlerContext, after time: TimeAmount) {
-        deadline?.cancel()
+        closeTimer?.cancel()
         let channel = context.channel
-        deadline = context.eventLoop.scheduleTask(in: time) { channel.close(promise: nil) }
+        closeTimer = context.eventLoop.scheduleTask(in: time) { channel.close(promise: nil) }
     }
 }
 
@@ -140,7 +141,7 @@ final class RequestSizeLimiter: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    struct Exceeded: Error {}
+    struct SizeLimitExceeded: Error {}
 
     private let bytesMax: Int
     private var byteCount = 0
@@ -157,7 +158,7 @@ final class RequestSizeLimiter: ChannelInboundHandler {
         if byteCount <= bytesMax {
             context.fireChannelRead(data)
         } else if !isExceeded {
-            context.fireErrorCaught(Exceeded())
+            context.fireErrorCaught(SizeLimitExceeded())
         }
     }
 }

@@ -13,24 +13,24 @@ package enum HTTPFetch {
 
     private static let documentBytesMax = 8 << 20
 
-    /// Sends a GET request, and returns the response's body. `encrypt` makes the connection's TLS handler.
+    /// Sends a GET request, and returns the response's body. `makeTLSHandler` makes the connection's TLS handler.
     package static func get(
         _ path: String, from address: Address, within time: TimeAmount, on eventLoop: any EventLoop,
-        encrypt: (@Sendable () throws -> any ChannelHandler)? = nil
+        makeTLSHandler: (@Sendable () throws -> any ChannelHandler)? = nil
     ) -> EventLoopFuture<[UInt8]> {
         let promise = eventLoop.makePromise(of: [UInt8].self)
         let deadline = eventLoop.scheduleTask(in: time) { promise.fail(Failure(description: "no answer in time")) }
         promise.futureResult.whenComplete { _ in deadline.cancel() }
         let bootstrap = ClientBootstrap(group: eventLoop).connectTimeout(time).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                if let encrypt { try channel.pipeline.syncOperations.addHandler(try encrypt()) }
+                if let makeTLSHandler { try channel.pipeline.syncOperations.addHandler(try makeTLSHandler()) }
                 try channel.pipeline.syncOperations.addHTTPClientHandlers()
-                try channel.pipeline.syncOperations.addHandler(DocumentReader(bytesMax: documentBytesMax, promise))
+                try channel.pipeline.syncOperations.addHandler(ResponseBodyReader(bytesMax: documentBytesMax, promise))
             }
         }
         bootstrap.connect(host: address.host, port: address.port).whenComplete { result in
             switch result {
-            case .failure(let error): promise.fail(Failure(description: reason(error)))
+            case .failure(let error): promise.fail(Failure(description: failureText(error)))
             case .success(let channel):
                 promise.futureResult.whenComplete { _ in channel.close(promise: nil) }
                 let headers = HTTPHeaders([("Host", address.description), ("Connection", "close")])
@@ -41,7 +41,7 @@ package enum HTTPFetch {
         return promise.futureResult
     }
 
-    private static func reason(_ error: any Error) -> String {
+    private static func failureText(_ error: any Error) -> String {
         let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
         if let code = (cause as? IOError)?.errnoCode { return String(cString: strerror(code)) }
         if case ChannelError.connectTimeout = cause { return "no answer in time" }
@@ -49,7 +49,7 @@ package enum HTTPFetch {
     }
 }
 
-private final class DocumentReader: ChannelInboundHandler {
+private final class ResponseBodyReader: ChannelInboundHandler {
     typealias InboundIn = HTTPClientResponsePart
 
     private let bytesMax: Int

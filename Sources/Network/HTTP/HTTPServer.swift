@@ -6,7 +6,7 @@ import NIOPosix
 
 /// Answers `GET` and `HEAD` on one port. It has a thread of its own, so that requests do not delay the work that they report on.
 package final class HTTPServer: Sendable {
-    package typealias Respond = @Sendable (_ path: String) -> EventLoopFuture<HTTPAnswer>
+    package typealias RequestHandler = @Sendable (_ path: String) -> EventLoopFuture<HTTPAnswer>
 
     private let group: MultiThreadedEventLoopGroup
     private let state: NIOLoopBoundBox<State>
@@ -29,7 +29,7 @@ package final class HTTPServer: Sendable {
 
     /// Opens the port, and returns its number. Port 0 picks a free one. Fails with `HTTPPortError`, after which it may be retried.
     /// `respond` is called on `eventLoop`.
-    package func listen(at address: Address, access: HTTPAccess? = nil, respond: @escaping Respond) -> EventLoopFuture<Int> {
+    package func listen(at address: Address, access: HTTPAccess? = nil, respond: @escaping RequestHandler) -> EventLoopFuture<Int> {
         let state = state
         let eventLoop = eventLoop
         return eventLoop.flatSubmit {
@@ -43,7 +43,7 @@ package final class HTTPServer: Sendable {
                 .childChannelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture { try HTTPConnection.add(to: channel, state.value, access, respond: respond) }
                 }
-            return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
+            return SocketListeners.start(bootstrap, at: address, eventLoop: eventLoop)
                 .flatMapErrorThrowing { throw HTTPPortError(address: address, cause: $0) }
                 .map { channels in
                     state.value.listeners = channels
@@ -69,6 +69,7 @@ package struct HTTPPortError: Error, CustomStringConvertible {
 
     init(address: Address, cause: any Error) {
         let isTaken = (cause as? IOError)?.errnoCode == EADDRINUSE
-        description = "http port \(address) " + (isTaken ? "is in use by another process" : "can't be opened: \(Listening.reason(cause))")
+        description =
+            "http port \(address) " + (isTaken ? "is in use by another process" : "can't be opened: \(SocketListeners.reason(cause))")
     }
 }

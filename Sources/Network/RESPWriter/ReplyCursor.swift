@@ -4,7 +4,7 @@ struct ReplyCursor {
     static let numberBytesMax: Int = 23
 
     /// CR and LF, as a little-endian number.
-    private static let lineEnd: UInt16 = 0x0A0D
+    private static let crlf: UInt16 = 0x0A0D
 
     private let buffer: UnsafeMutableRawBufferPointer
     private(set) var count: Int = 0
@@ -48,7 +48,7 @@ struct ReplyCursor {
         let start = advance(bytes.count &+ 2)
         guard let place = buffer.baseAddress?.advanced(by: start) else { return }
         if let source = bytes.baseAddress { place.copyMemory(from: source, byteCount: bytes.count) }
-        place.storeBytes(of: Self.lineEnd.littleEndian, toByteOffset: bytes.count, as: UInt16.self)
+        place.storeBytes(of: Self.crlf.littleEndian, toByteOffset: bytes.count, as: UInt16.self)
     }
 
     /// Writes a length line for fewer than 100 bytes, with one store for its last four bytes. A collection's reply has many such strings.
@@ -56,7 +56,7 @@ struct ReplyCursor {
         let zero = UInt32(UInt8(ascii: "0"))
         if length >= 10 { put(UInt8(ascii: "$")) }
         let first = length >= 10 ? zero &+ length / 10 : UInt32(UInt8(ascii: "$"))
-        let line = first | (zero &+ length % 10) << 8 | UInt32(Self.lineEnd) << 16
+        let line = first | (zero &+ length % 10) << 8 | UInt32(Self.crlf) << 16
         buffer.storeBytes(of: line.littleEndian, toByteOffset: advance(4), as: UInt32.self)
     }
 

@@ -19,7 +19,7 @@ extension ByteBuffer {
             writeStaticString("\r\n")
         case .null: writeStaticString(version.null)
         case .nullArray: writeStaticString(version == .resp3 ? "_\r\n" : "*-1\r\n")
-        case .written(let bytes): writeBytes(bytes)
+        case .encoded(let bytes): writeBytes(bytes)
         case .array(let items): writeItems("*", items.count, items, as: version)
         case .map(let items):
             version == .resp3 ? writeItems("%", items.count / 2, items, as: version) : writeItems("*", items.count, items, as: version)
@@ -126,7 +126,7 @@ extension Reply {
     package static func request(_ words: [String]) -> [UInt8] { strings(words.map { Array($0.utf8) }).bytes(as: .resp2) }
 
     package func bytes(as version: ProtocolVersion) -> [UInt8] {
-        if case .written(let bytes) = self { return bytes }
+        if case .encoded(let bytes) = self { return bytes }
         var buffer = ByteBuffer()
         buffer.write(self, as: version)
         return Array(buffer.readableBytesView)

@@ -6,7 +6,7 @@ package import NIOCore
 package final class AcceptPause: ChannelInboundHandler {
     package typealias InboundIn = any Channel
 
-    package static let time = TimeAmount.milliseconds(200)
+    package static let pauseDuration = TimeAmount.milliseconds(200)
     private static let logInterval = TimeAmount.seconds(10)
 
     private let log: (String) -> Void
@@ -27,7 +27,7 @@ package final class AcceptPause: ChannelInboundHandler {
         isPaused = true
         // Setting the option fails only on a closed channel, which needs no pause.
         try? context.channel.syncOptions?.setOption(.autoRead, value: false)
-        context.eventLoop.assumeIsolated().scheduleTask(in: Self.time) { [self] in
+        context.eventLoop.assumeIsolated().scheduleTask(in: Self.pauseDuration) { [self] in
             isPaused = false
             try? context.channel.syncOptions?.setOption(.autoRead, value: true)
         }

@@ -22,7 +22,7 @@ package struct SocketFile: Sendable {
         descriptor = Self.makeSocket()
         let code = Self.withSocketAddress(descriptor, socket.path) { bind($0, $1, $2) }
         guard code == 0, chmod(socket.path, socket.mode) == 0 else {
-            let reason = Listening.reason(code == 0 ? errno : code)
+            let reason = SocketListeners.reason(code == 0 ? errno : code)
             if code == 0 { unlink(socket.path) }
             close(descriptor)
             throw Problem(description: reason)
@@ -39,7 +39,7 @@ package struct SocketFile: Sendable {
     package static func problem(at path: String) -> String? {
         let folder = String(path.dropLast(path.reversed().prefix { $0 != "/" }.count))
         guard access(folder, W_OK | X_OK) == 0 else {
-            let reason = Listening.reason(errno)
+            let reason = SocketListeners.reason(errno)
             return "\(folder): \(reason); user \(getuid()) has to be able to write into that directory"
         }
         guard let status = status(path) else { return nil }
@@ -49,7 +49,7 @@ package struct SocketFile: Sendable {
         switch withSocketAddress(descriptor, path, { connect($0, $1, $2) }) {
         case ECONNREFUSED, ENOENT: return nil
         case 0, EAGAIN: return "another process listens there: stop it, or choose another path"
-        case let code: return "\(Listening.reason(code)): remove the file if no process uses it"
+        case let code: return "\(SocketListeners.reason(code)): remove the file if no process uses it"
         }
     }
 

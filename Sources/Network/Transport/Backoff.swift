@@ -5,19 +5,19 @@ import NIOCore
 struct Backoff {
     private let min: TimeAmount
     private let max: TimeAmount
-    private var next: TimeAmount
+    private var nextDelay: TimeAmount
 
     init(min: TimeAmount, max: TimeAmount) {
         self.min = min
         self.max = max
-        next = min
+        nextDelay = min
     }
 
-    mutating func reset() { next = min }
+    mutating func reset() { nextDelay = min }
 
     mutating func wait(using generator: inout some RandomNumberGenerator) -> TimeAmount {
-        let half = next.nanoseconds / 2
-        defer { next = .nanoseconds(Swift.min(next.nanoseconds * 2, max.nanoseconds)) }
+        let half = nextDelay.nanoseconds / 2
+        defer { nextDelay = .nanoseconds(Swift.min(nextDelay.nanoseconds * 2, max.nanoseconds)) }
         return .nanoseconds(half + Int64.random(in: 0...half, using: &generator))
     }
 }

@@ -15,7 +15,7 @@ final class DatagramHandler: ChannelInboundHandler {
     private let delegate: any DatagramDelegate
     /// How many datagrams have been read in this event loop iteration.
     private var datagramsRead = 0
-    private var isBehind = false
+    private var hasReadBacklog = false
 
     init(delegate: any DatagramDelegate) { self.delegate = delegate }
 
@@ -28,9 +28,9 @@ final class DatagramHandler: ChannelInboundHandler {
     /// datagrams than one call can read. The answers would otherwise wait in the socket for longer and longer, until leaders step down.
     func channelReadComplete(context: ChannelHandlerContext) {
         defer { datagramsRead = 0 }
-        guard isBehind != (datagramsRead >= DatagramSocket.datagramsPerRead) else { return }
-        isBehind.toggle()
-        let calls = UInt(isBehind ? DatagramSocket.readCallsMax : 1)
+        guard hasReadBacklog != (datagramsRead >= DatagramSocket.datagramsPerRead) else { return }
+        hasReadBacklog.toggle()
+        let calls = UInt(hasReadBacklog ? DatagramSocket.readCallsMax : 1)
         try? context.channel.syncOptions?.setOption(.maxMessagesPerRead, value: calls)
     }
 

@@ -6,7 +6,7 @@ import NIOCore
 struct FrameAssembler {
     private let codec: FrameCodec
     private let frameByteCountMax: Int
-    private(set) var pending = ByteBuffer()
+    private(set) var unconsumedBytes = ByteBuffer()
 
     init(codec: FrameCodec, frameByteCountMax: Int) {
         self.codec = codec
@@ -14,20 +14,20 @@ struct FrameAssembler {
     }
 
     mutating func append(_ bytes: ByteBuffer) {
-        guard pending.readableBytes > 0 else {
-            pending = bytes
+        guard unconsumedBytes.readableBytes > 0 else {
+            unconsumedBytes = bytes
             return
         }
         var bytes = bytes
-        pending.discardReadBytes()
-        pending.writeBuffer(&bytes)
+        unconsumedBytes.discardReadBytes()
+        unconsumedBytes.writeBuffer(&bytes)
     }
 
     /// The next frame, or nil until it is complete. After an error, the stream can't be read any further.
     mutating func next() throws(WireError) -> Frame? {
-        guard pending.readableBytes >= FrameHeader.byteCountMax else { return nil }
-        let header = try codec.header(of: pending, frameByteCountMax: frameByteCountMax)
-        guard pending.readableBytes >= header.frameByteCount else { return nil }
-        return try codec.readFrame(from: &pending, header: header)
+        guard unconsumedBytes.readableBytes >= FrameHeader.byteCountMax else { return nil }
+        let header = try codec.header(of: unconsumedBytes, frameByteCountMax: frameByteCountMax)
+        guard unconsumedBytes.readableBytes >= header.frameByteCount else { return nil }
+        return try codec.readFrame(from: &unconsumedBytes, header: header)
     }
 }

@@ -30,13 +30,14 @@ package struct LinkHealth: Hashable, Sendable {
 
     /// Whether the peer has sent anything within `limit`, and both streams work. The streams get five times as long, since on a busy link
     /// their answers queue behind data.
-    package func isHeard(at now: NIODeadline, within limit: TimeAmount) -> Bool {
-        [Direction.streamIn, .datagramsIn].contains { isWorking($0, at: now, within: limit) } && hasStreams(at: now, within: limit * 5)
+    package func isResponsive(at now: NIODeadline, within limit: TimeAmount) -> Bool {
+        [Direction.streamIn, .datagramsIn].contains { isWorking($0, at: now, within: limit) }
+            && hasWorkingStreams(at: now, within: limit * 5)
     }
 
     /// Whether streams work in both directions, which clients' commands and their answers need. Unlike `isWorking`, it is false for a new
     /// link without activity, since leadership may move because of the result.
-    package func hasStreams(at now: NIODeadline, within limit: TimeAmount) -> Bool {
+    package func hasWorkingStreams(at now: NIODeadline, within limit: TimeAmount) -> Bool {
         [Direction.streamIn, .streamOut].allSatisfy { direction in lastActivity[direction.rawValue].map { now - $0 <= limit } ?? false }
     }
 }

@@ -50,9 +50,9 @@ final class PeerConnection {
     private var hasBeenOpen = false
     private(set) var messagesSent: UInt64 = 0
     /// Whether the connection is unencrypted. While there is none, whether the next attempt will be.
-    private(set) var isPlain: Bool
+    private(set) var isPlaintext: Bool
     /// Whether the peer's process, and not only its kernel, has answered on this connection.
-    private(set) var isAnswering = false
+    private(set) var hasPeerAnswered = false
     /// Whether the peer has presented a certificate on this connection.
     private var hasShownCertificate: Bool = false
     /// How many more TLS handshakes the peer has to abort before it counts as not supporting TLS.
@@ -67,7 +67,7 @@ final class PeerConnection {
         self.peer = peer.id
         peerName = peer.name
         self.encryption = encryption
-        isPlain = encryption == nil
+        isPlaintext = encryption == nil
         self.resolver = resolver
         self.codec = codec
         self.limits = limits
@@ -138,7 +138,7 @@ final class PeerConnection {
         let previous = state
         state = .stopped
         resolver.stop()
-        _ = queue.discard()
+        _ = queue.discardAll()
         switch previous {
         case .waiting(let timer): timer.cancel()
         case .open(let stream): stream.close()
@@ -174,7 +174,7 @@ final class PeerConnection {
     }
 
     private func encryptingHandler() throws -> (any ChannelHandler)? {
-        guard let encryption, !isPlain else { return nil }
+        guard let encryption, !isPlaintext else { return nil }
         let bound = NIOLoopBound(self, eventLoop: eventLoop)
         return try encryption.handler(dialling: peerName) { reason in
             let connection = bound.value
@@ -186,7 +186,7 @@ final class PeerConnection {
 
     private func dialFailed() {
         // Drop the messages that waited for this failed attempt, since they are stale by now. Paxos resends what still matters.
-        counts.value.queueDropped += queue.discard()
+        counts.value.queueDropped += queue.discardAll()
         scheduleRedial()
     }
 
@@ -212,14 +212,14 @@ final class PeerConnection {
 
     private func queueProbe() {
         let probe = nextProbe()
-        if let key = keyMessage(isNew: false) { queue.append(key) }
+        if let key = datagramKeyMessage(isNew: false) { queue.append(key) }
         queue.append(probe)
         flush()
     }
 
     /// Returns the message with a new datagram key, to send before the latest probe. Nil if no new key is needed.
-    private func keyMessage(isNew: Bool) -> LinkMessage? {
-        guard !isPlain, let key = delegate?.datagramKey(before: probes.lastNumber, isNew: isNew) else { return nil }
+    private func datagramKeyMessage(isNew: Bool) -> LinkMessage? {
+        guard !isPlaintext, let key = delegate?.datagramKey(before: probes.lastNumber, isNew: isNew) else { return nil }
         return .datagramKey(number: key.number, bytes: key.bytes)
     }
 
@@ -234,22 +234,22 @@ extension PeerConnection: StreamDelegate {
         if hasBeenOpen { counts.value.reconnects += 1 }
         hasBeenOpen = true
         probes = StreamProbes(after: probes.lastNumber)
-        isAnswering = false
+        hasPeerAnswered = false
         channelByteCount = 0
         silentTime = .zero
         delegate?.connectionOpened(address: stream.channel?.remoteAddress)
-        greet(stream)
+        sendGreeting(stream)
         flush()
     }
 
     /// Sends the greeting ahead of all queued messages, so that the peer identifies this node immediately, and accepts what follows.
-    private func greet(_ stream: StreamHandler) {
+    private func sendGreeting(_ stream: StreamHandler) {
         guard let channel = stream.channel else { return }
         var buffer = channel.allocator.buffer(capacity: 64)
         let frame = codec.openFrame(to: peer, in: &buffer)
         buffer.writeSection(LinkMessage.greeting)
         let probe = nextProbe()
-        if let key = keyMessage(isNew: true) { buffer.writeSection(key) }
+        if let key = datagramKeyMessage(isNew: true) { buffer.writeSection(key) }
         buffer.writeSection(probe)
         codec.closeFrame(frame, in: &buffer)
         counts.value.framesSent += 1
@@ -263,7 +263,7 @@ extension PeerConnection: StreamDelegate {
             if case .link(.removed(let epoch)) = section { return delegate?.connectionRefused(asRemovedIn: epoch) ?? () }
             guard case .link(.echo(let number)) = section else { throw .malformed("only echoes come back on a connection") }
             guard probes.provesLiveness(echo: number) else { continue }
-            isAnswering = true
+            hasPeerAnswered = true
             delegate?.connectionEchoed(number)
             recordAnswer()
             backoff.reset()
@@ -273,7 +273,7 @@ extension PeerConnection: StreamDelegate {
     private func recordAnswer() {
         silentTime = .zero
         // Accepted bytes count only once the peer's process has answered, since its kernel accepts bytes even if the process hangs.
-        if isAnswering { delegate?.connectionAnswered() }
+        if hasPeerAnswered { delegate?.connectionAnswered() }
     }
 
     func stream(_ stream: StreamHandler, failed error: WireError) { counts.drop(error, "\(resolver.address) answered with \(error)") }
@@ -292,11 +292,13 @@ extension PeerConnection: StreamDelegate {
         let hasTLS = exchange(&hasShownCertificate, with: false) || tlsFailure?.isAlert == true
         if hasTLS {
             abortedHandshakesLeft = Self.abortedHandshakesMax
-        } else if !isPlain, silentTime <= limits.streamSilenceMax {
+        } else if !isPlaintext, silentTime <= limits.streamSilenceMax {
             abortedHandshakesLeft = max(abortedHandshakesLeft - 1, 0)
         }
-        if let encryption, encryption.settings.acceptsPlaintext { isPlain = !isAnswering && !isPlain && abortedHandshakesLeft == 0 }
-        isAnswering = false
+        if let encryption, encryption.settings.acceptsPlaintext {
+            isPlaintext = !hasPeerAnswered && !isPlaintext && abortedHandshakesLeft == 0
+        }
+        hasPeerAnswered = false
         channelByteCount = 0
         codec.reconnects(to: peer)
         scheduleRedial()

@@ -31,12 +31,12 @@ final class PeerLink {
     private var areDatagramsBlocked = false
     /// Nil if encryption is off.
     private let encryption: Encryption?
-    private var sealer: DatagramSealer
-    private var opener = DatagramOpener()
+    private var datagramSealer: DatagramSealer
+    private var datagramOpener = DatagramOpener()
     /// Called when the peer first answers on a connection. It may be a new process.
     var onConnected: () -> Void = {}
-    var onClosed: (NodeID) -> Void = { _ in }
-    var onRemoved: (NodeID, UInt64) -> Void = { _, _ in }
+    var onStreamClosed: (NodeID) -> Void = { _ in }
+    var onRemovedFromCluster: (NodeID, UInt64) -> Void = { _, _ in }
     private var isConnectionNew = false
     /// Messages that wait for the peer's hello.
     private var heldMessages: [(section: Section, since: NIODeadline)] = []
@@ -52,8 +52,8 @@ final class PeerLink {
         eventLoop: any EventLoop, counts: SharedCounters, lookUp: @escaping NameLookup.Function
     ) {
         self.encryption = encryption
-        sealer = DatagramSealer(sender: codec.node.rawValue)
-        let datagramByteCountMax = limits.datagramByteCountMax - (encryption == nil ? 0 : SealedDatagram.overhead)
+        datagramSealer = DatagramSealer(sender: codec.node.rawValue)
+        let datagramByteCountMax = limits.datagramByteCountMax - (encryption == nil ? 0 : SealedDatagram.overheadBytes)
         self.datagramByteCountMax = datagramByteCountMax
         self.peer = peer.id
         name = peer.name
@@ -74,7 +74,7 @@ final class PeerLink {
     /// Whether datagrams may be sent. If encryption is on, the peer must first have this node's key, unless the peer still uses plaintext.
     private var maySendDatagrams: Bool {
         guard let encryption else { return true }
-        return sealer.isReady || encryption.settings.acceptsPlaintext && connection?.isPlain == true
+        return datagramSealer.isReady || encryption.settings.acceptsPlaintext && connection?.isPlaintext == true
     }
 
     func start() { connection?.start() }
@@ -87,13 +87,13 @@ final class PeerLink {
     /// Whether the peer may be sent more than link messages. A release that is too old must get no others, since it would act on them.
     private var isAdmitted: Bool { codec.hasHello(from: peer) && !runsOldRelease }
 
-    private func hold(_ section: Section) {
+    private func holdUntilHello(_ section: Section) {
         guard heldMessages.count < Self.heldMessagesMax else { return counts.value.queueDropped += 1 }
         heldMessages.append((section, .now()))
     }
 
     func send(_ envelope: Envelope, shard: ShardID) {
-        guard isAdmitted else { return hold(.envelope(envelope, shard)) }
+        guard isAdmitted else { return holdUntilHello(.envelope(envelope, shard)) }
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(envelope, shard: shard) {
             messagesSentByDatagram += 1
         } else {
@@ -113,16 +113,18 @@ final class PeerLink {
     }
 
     func send(_ body: ServiceMessage, shard: ShardID) {
-        guard body.needsNegotiatedVersion ? codec.hasNegotiatedVersion(of: peer) : isAdmitted else { return hold(.service(body, shard)) }
+        guard body.needsNegotiatedVersion ? codec.hasNegotiatedVersion(of: peer) : isAdmitted else {
+            return holdUntilHello(.service(body, shard))
+        }
         // Hold the message if the peer may belong to a former cluster, since it would answer from old data. Messages for the shard map are
         // sent anyway: this node learns from the map which identity to compare.
-        guard shard == ClusterDescription.mapID || !codec.mayBeOfOtherCluster(peer) else { return hold(.service(body, shard)) }
+        guard shard == ClusterDescription.mapID || !codec.mayBeOfOtherCluster(peer) else { return holdUntilHello(.service(body, shard)) }
         connection?.send { $0.writeSection(body, shard: shard, version: $1) }
     }
 
     /// Sends a broadcast. Drops it if the stream's queue is already long, so that broadcasts do not hold up replica messages.
     func send(_ message: Broadcast) {
-        guard isAdmitted else { return hold(.broadcast(message)) }
+        guard isAdmitted else { return holdUntilHello(.broadcast(message)) }
         guard let connection else { return }
         if case .pubSub = message {
             // Pub/Sub packets are not dropped here: their origin's flow control window already limits them.
@@ -140,7 +142,7 @@ final class PeerLink {
                 counts.value.queueDropped += 1
                 return
             }
-            let sealed = encryption == nil || connection?.isPlain == true ? datagram : sealer.seal(datagram)
+            let sealed = encryption == nil || connection?.isPlaintext == true ? datagram : datagramSealer.seal(datagram)
             guard let sealed else { return }
             switch sender.send(sealed, to: datagramAddress) {
             case .sent:
@@ -164,7 +166,7 @@ final class PeerLink {
     }
 
     func tick(at now: NIODeadline) {
-        if reachability?.expire(at: now, after: limits.reachabilityTimeout) == true {
+        if reachability?.markUnreachableIfSilent(at: now, after: limits.reachabilityTimeout) == true {
             counts.log("\(name): datagrams no longer get through; everything goes by TCP")
         }
         let overdueCount = heldMessages.prefix { $0.since + Self.holdTimeMax < now }.count
@@ -222,9 +224,9 @@ final class PeerLink {
     /// Redials or probes the peer immediately, because the peer has just connected to this node.
     func peerHasDialled() { connection?.peerHasDialled() }
 
-    func hasStreams(at now: NIODeadline) -> Bool { health.hasStreams(at: now, within: limits.reachabilityTimeout) }
+    func hasWorkingStreams(at now: NIODeadline) -> Bool { health.hasWorkingStreams(at: now, within: limits.reachabilityTimeout) }
 
-    func isHeard(at now: NIODeadline, within limit: TimeAmount) -> Bool { health.isHeard(at: now, within: limit) }
+    func isResponsive(at now: NIODeadline, within limit: TimeAmount) -> Bool { health.isResponsive(at: now, within: limit) }
 
     func received(_ message: LinkMessage) {
         switch message {
@@ -235,7 +237,7 @@ final class PeerLink {
             if datagramAddress != nil { _ = batch.append(LinkMessage.echo(number: number)) }
         case .echo(let number):
             let isNews = reachability?.recordEcho(number, at: .now()) ?? false
-            if let lastEcho = reachability?.lastEcho { health.recordActivity(on: .datagramsOut, at: lastEcho) }
+            if let lastEchoAt = reachability?.lastEchoAt { health.recordActivity(on: .datagramsOut, at: lastEchoAt) }
             guard isNews else { break }
             areDatagramsBlocked = false
             counts.log("\(name): datagrams get through")
@@ -244,19 +246,19 @@ final class PeerLink {
 
     // MARK: Encrypted datagrams
 
-    func addKey(_ key: DatagramKey) { opener.addKey(key) }
+    func addKey(_ key: DatagramKey) { datagramOpener.addKey(key) }
 
-    func open(_ datagram: ByteBuffer) throws(DatagramOpener.Refusal) -> ByteBuffer { try opener.open(datagram) }
+    func open(_ datagram: ByteBuffer) throws(DatagramOpener.Refusal) -> ByteBuffer { try datagramOpener.open(datagram) }
 
     func countReceived(byDatagram: Bool) {
         if byDatagram { messagesReceivedByDatagram += 1 } else { messagesReceivedByStream += 1 }
     }
 
     var status: PeerStatus {
-        let isAnswering = connection?.isAnswering ?? false
+        let hasPeerAnswered = connection?.hasPeerAnswered ?? false
         let now = NIODeadline.now()
         return PeerStatus(
-            node: peer, path: runsOldRelease ? .down : reachability?.isReachable == true ? .udp : isAnswering ? .tcp : .down,
+            node: peer, path: runsOldRelease ? .down : reachability?.isReachable == true ? .udp : hasPeerAnswered ? .tcp : .down,
             isConnected: connection?.isOpen ?? false, messagesSentByDatagram: messagesSentByDatagram,
             messagesReceivedByDatagram: messagesReceivedByDatagram, messagesSentByStream: connection?.messagesSent ?? 0,
             messagesReceivedByStream: messagesReceivedByStream, queueByteCount: connection?.queueByteCount ?? 0,
@@ -276,13 +278,13 @@ extension PeerLink: PeerConnectionDelegate {
     /// Returns a new key for this node's datagrams, or nil if none is needed yet. The echo of `probe` confirms that the peer has the key.
     func datagramKey(before probe: UInt64, isNew: Bool) -> DatagramKey? {
         let now = NIODeadline.now()
-        guard reachability != nil, isNew || sealer.needsKey(at: now) else { return nil }
-        return sealer.makeKey(before: probe, at: now)
+        guard reachability != nil, isNew || datagramSealer.needsKey(at: now) else { return nil }
+        return datagramSealer.makeKey(before: probe, at: now)
     }
 
-    func connectionRefused(asRemovedIn epoch: UInt64) { onRemoved(peer, epoch) }
+    func connectionRefused(asRemovedIn epoch: UInt64) { onRemovedFromCluster(peer, epoch) }
 
-    func connectionEchoed(_ probe: UInt64) { sealer.recordEcho(probe) }
+    func connectionEchoed(_ probe: UInt64) { datagramSealer.recordEcho(probe) }
 
     func connectionAnswered() {
         health.recordActivity(on: .streamOut, at: .now())
@@ -294,6 +296,6 @@ extension PeerLink: PeerConnectionDelegate {
     func connectionLost() {
         counts.log("\(name): connection lost")
         // Report only a stream that has worked. A proxy accepts connections to a dead peer, and a firewall may reset each one.
-        if !isConnectionNew { onClosed(peer) }
+        if !isConnectionNew { onStreamClosed(peer) }
     }
 }

@@ -14,7 +14,7 @@ final class PeerResolver {
     /// The addresses from the last successful lookup; empty before the first.
     private(set) var knownAddresses: [SocketAddress]
     private var pendingCallback: (([SocketAddress]) -> Void)?
-    private var timer: Scheduled<Void>?
+    private var timeoutTimer: Scheduled<Void>?
     private var currentLookup: Lookup?
 
     /// Shared with the thread that looks up the name. The event loop may be gone before that thread has an answer.
@@ -37,14 +37,15 @@ final class PeerResolver {
         guard !isLiteral else { return then(knownAddresses) }
         pendingCallback = then
         if currentLookup == nil { start() }
-        timer?.cancel()
-        timer =
-            knownAddresses.isEmpty ? nil : eventLoop.assumeIsolated().scheduleTask(in: lookupTimeout) { [weak self] in self?.runCallback() }
+        timeoutTimer?.cancel()
+        timeoutTimer =
+            knownAddresses.isEmpty
+            ? nil : eventLoop.assumeIsolated().scheduleTask(in: lookupTimeout) { [weak self] in self?.runPendingCallback() }
     }
 
     func stop() {
         currentLookup?.isWanted.withLock { $0 = false }
-        timer?.cancel()
+        timeoutTimer?.cancel()
         pendingCallback = nil
     }
 
@@ -64,12 +65,12 @@ final class PeerResolver {
     private func finishLookup(_ addresses: [SocketAddress]) {
         currentLookup = nil
         if !addresses.isEmpty { knownAddresses = addresses }
-        runCallback()
+        runPendingCallback()
     }
 
-    private func runCallback() {
-        timer?.cancel()
-        timer = nil
+    private func runPendingCallback() {
+        timeoutTimer?.cancel()
+        timeoutTimer = nil
         let then = pendingCallback
         pendingCallback = nil
         then?(knownAddresses)

@@ -4,7 +4,7 @@ import NIOCore
 
 extension PeerTransport {
     /// The handler that detects TLS on an accepted connection. Nil if encryption is off.
-    func detector(for stream: StreamHandler) -> EncryptionDetector? {
+    func encryptionDetector(for stream: StreamHandler) -> EncryptionDetector? {
         guard let encryption else { return nil }
         let shared = NIOLoopBound((transport: self, stream: stream), eventLoop: eventLoop)
         return EncryptionDetector(acceptsPlaintext: encryption.settings.acceptsPlaintext) {

@@ -13,7 +13,7 @@ extension PeerTransport: DatagramDelegate {
             guard let link = link(from: frame.sender) else { throw .unknownSender(frame.sender) }
             // Refuse a datagram that one node encrypted, but whose frame claims to come from another.
             if SealedDatagram.isSealed(datagram), SealedDatagram.sender(of: datagram) != frame.sender.rawValue {
-                throw .uncertified(frame.sender)
+                throw .wrongCertificate(frame.sender)
             }
             try codec.checkSender(of: frame)
             link.recordActivity(on: .datagramsIn)
@@ -56,7 +56,7 @@ extension PeerTransport: DatagramDelegate {
             handlers.onEnvelope(envelope, shard)
         case .service(let body, let shard):
             link.countReceived(byDatagram: byDatagram)
-            handlers.onService(body, link.peer, shard)
+            handlers.onServiceMessage(body, link.peer, shard)
         case .node(let message):
             link.countReceived(byDatagram: byDatagram)
             handlers.onNodeMessage(message, link.peer)
@@ -86,7 +86,9 @@ extension PeerTransport: StreamDelegate {
             if let epoch = removalEpochs[frame.sender] { send(.removed(epoch: epoch), to: frame.sender, on: stream) }
             throw .unknownSender(frame.sender)
         }
-        if let certified = stream.certifiedNames, !certified.contains(nodeNames[Int(link.peer.rawValue)]) { throw .uncertified(link.peer) }
+        if let certified = stream.certifiedNames, !certified.contains(nodeNames[Int(link.peer.rawValue)]) {
+            throw .wrongCertificate(link.peer)
+        }
         stream.sender = link.peer
         link.recordActivity(on: .streamIn)
         var isGreeting = false
@@ -98,7 +100,7 @@ extension PeerTransport: StreamDelegate {
                 }
                 try recordHello(in: message, on: link)
                 if case .probe(let number, _, _) = message {
-                    stream.lastProbe = number
+                    stream.lastProbeNumber = number
                     echo(on: stream)
                 }
             } else {
@@ -111,7 +113,7 @@ extension PeerTransport: StreamDelegate {
 
     func stream(_ stream: StreamHandler, failed error: WireError) {
         drop(error, "closed a connection from \(Self.name(of: stream.channel?.remoteAddress)): \(error)")
-        guard case .unknownSender(let sender) = error, let hello = codec.helloOfUnknownSender(in: stream.unread),
+        guard case .unknownSender(let sender) = error, let hello = codec.helloOfUnknownSender(in: stream.unconsumedBytes),
             stream.certifiedNames?.contains(where: { FrameCodec.hash(ofName: $0) == hello.name }) ?? true
         else { return }
         handlers.onUnknownCaller(
@@ -135,7 +137,7 @@ extension PeerTransport: StreamDelegate {
     func streamClosed(_ stream: StreamHandler) { inboundStreams[ObjectIdentifier(stream)] = nil }
 
     private func echo(on stream: StreamHandler) {
-        guard let number = stream.lastProbe, let peer = stream.sender else { return }
+        guard let number = stream.lastProbeNumber, let peer = stream.sender else { return }
         stream.owesEcho = false
         send(.echo(number: number), to: peer, on: stream)
     }

@@ -12,7 +12,7 @@ import NIOPosix
 /// What a transport reports to its owner. All calls come on the transport's event loop.
 package struct TransportHandlers {
     package let onEnvelope: (Envelope, ShardID) -> Void
-    package let onService: (ServiceMessage, NodeID, ShardID) -> Void
+    package let onServiceMessage: (ServiceMessage, NodeID, ShardID) -> Void
     package let onNodeMessage: (NodeMessage, NodeID) -> Void
     package let onBroadcast: (Broadcast, NodeID) -> Void
     /// Called when the set of peers with working streams in both directions changes. It gets the new set.
@@ -20,28 +20,28 @@ package struct TransportHandlers {
     /// Called when a peer answers on a new connection. The peer may have restarted, even if `onStreamsChanged` reported no outage.
     package let onConnected: () -> Void
     /// Called when the stream to a peer closes, as it does when the peer's process ends.
-    package let onClosed: (NodeID) -> Void
+    package let onStreamClosed: (NodeID) -> Void
     /// Called when a peer reports that this node was removed from the shard map, as of `epoch`.
-    package let onRemoved: (NodeID, _ epoch: UInt64) -> Void
+    package let onRemovedFromCluster: (NodeID, _ epoch: UInt64) -> Void
     /// Called each time that an unknown node dials this one. Its connection is closed.
     package let onUnknownCaller: (UnknownCaller) -> Void
     /// Logs one line. Lines that an unknown sender could trigger are rate-limited.
     package let log: (String) -> Void
 
     package init(
-        onEnvelope: @escaping (Envelope, ShardID) -> Void, onService: @escaping (ServiceMessage, NodeID, ShardID) -> Void,
+        onEnvelope: @escaping (Envelope, ShardID) -> Void, onServiceMessage: @escaping (ServiceMessage, NodeID, ShardID) -> Void,
         onNodeMessage: @escaping (NodeMessage, NodeID) -> Void = { _, _ in },
         onBroadcast: @escaping (Broadcast, NodeID) -> Void = { _, _ in }, onStreamsChanged: @escaping ([NodeID]) -> Void = { _ in },
-        onConnected: @escaping () -> Void = {}, onClosed: @escaping (NodeID) -> Void = { _ in },
-        onRemoved: @escaping (NodeID, UInt64) -> Void = { _, _ in },
+        onConnected: @escaping () -> Void = {}, onStreamClosed: @escaping (NodeID) -> Void = { _ in },
+        onRemovedFromCluster: @escaping (NodeID, UInt64) -> Void = { _, _ in },
         onUnknownCaller: @escaping (UnknownCaller) -> Void = { _ in }, log: @escaping (String) -> Void
     ) {
         self.onConnected = onConnected
-        self.onClosed = onClosed
-        self.onRemoved = onRemoved
+        self.onStreamClosed = onStreamClosed
+        self.onRemovedFromCluster = onRemovedFromCluster
         self.onUnknownCaller = onUnknownCaller
         self.onEnvelope = onEnvelope
-        self.onService = onService
+        self.onServiceMessage = onServiceMessage
         self.onNodeMessage = onNodeMessage
         self.onBroadcast = onBroadcast
         self.onStreamsChanged = onStreamsChanged
@@ -81,7 +81,7 @@ package final class PeerTransport: NetworkPort {
     private var datagramSender: DatagramSender?
     /// The peers that were last passed to `onStreamsChanged`. Nil before the first call.
     private var nodesWithStreams: [NodeID]?
-    private var ticker: Scheduled<Void>?
+    private var tickTimer: Scheduled<Void>?
     private var isFlushRequested = false
     private(set) var isStopped = false
 
@@ -101,11 +101,11 @@ package final class PeerTransport: NetworkPort {
         self.encryption = encryption
         self.lookUp = lookUp
         address = own.listenAddress(for: own.peer)
-        usePeers(of: description)
+        updatePeers(of: description)
     }
 
     /// Updates the links to nodes that were added, removed or given a new address. All other links stay as they are.
-    package func usePeers(of description: ClusterDescription) {
+    package func updatePeers(of description: ClusterDescription) {
         codec.addNodes(of: description)
         links += repeatElement(nil, count: max(0, description.nodeArrayLength - links.count))
         nodeNames = links.indices.map { description.node(NodeID(rawValue: UInt16($0)))?.name ?? "" }
@@ -123,9 +123,9 @@ package final class PeerTransport: NetworkPort {
                     counts: counts, lookUp: lookUp)
             }
             links[place]?.onConnected = { [weak self] in self?.reportLater { $0.onConnected() } }
-            links[place]?.onClosed = { [weak self] node in self?.reportLater { $0.onClosed(node) } }
-            links[place]?.onRemoved = handlers.onRemoved
-            if ticker != nil { links[place]?.start() }
+            links[place]?.onStreamClosed = { [weak self] node in self?.reportLater { $0.onStreamClosed(node) } }
+            links[place]?.onRemovedFromCluster = handlers.onRemovedFromCluster
+            if tickTimer != nil { links[place]?.start() }
         }
     }
 
@@ -169,12 +169,12 @@ package final class PeerTransport: NetworkPort {
 
     /// The peers that have sent something within `limit`, and have working streams in both directions.
     package func peers(heardWithin limit: TimeAmount) -> Set<NodeID> {
-        Set(links.compactMap { $0.flatMap { $0.isHeard(at: .now(), within: limit) ? $0.peer : nil } })
+        Set(links.compactMap { $0.flatMap { $0.isResponsive(at: .now(), within: limit) ? $0.peer : nil } })
     }
 
     /// The highest shard map epoch that any connected peer has announced, or 0.
     package var newestMapEpochOfPeers: UInt64 {
-        links.compactMap { $0?.hasStreams(at: .now()) == true ? $0?.peer : nil }.map(codec.mapEpoch).max() ?? 0
+        links.compactMap { $0?.hasWorkingStreams(at: .now()) == true ? $0?.peer : nil }.map(codec.mapEpoch).max() ?? 0
     }
 
     // MARK: Sending
@@ -261,7 +261,7 @@ package final class PeerTransport: NetworkPort {
     package func stop() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
         isStopped = true
-        ticker?.cancel()
+        tickTimer?.cancel()
         for link in links { link?.stop() }
         let channels = listeners + [datagramSocket].compactMap { $0 } + inboundStreams.values.compactMap(\.channel)
         let closed = channels.map { channel in
@@ -290,16 +290,18 @@ package final class PeerTransport: NetworkPort {
                     let transport = bound.value
                     let assembler = FrameAssembler(codec: transport.codec, frameByteCountMax: transport.limits.frameByteCountMax)
                     let stream = StreamHandler(delegate: transport, assembler: assembler)
-                    if let detector = transport.detector(for: stream) { try channel.pipeline.syncOperations.addHandler(detector) }
+                    if let encryptionDetector = transport.encryptionDetector(for: stream) {
+                        try channel.pipeline.syncOperations.addHandler(encryptionDetector)
+                    }
                     try channel.pipeline.syncOperations.addHandler(stream)
                 }
             }
-        return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
+        return SocketListeners.start(bootstrap, at: address, eventLoop: eventLoop)
     }
 
     private func openDatagramSocket(_ promise: EventLoopPromise<Void>) {
         guard usesDatagrams else { return finishStart(promise) }
-        bindDatagrams().assumeIsolated().whenComplete { result in
+        bindDatagramSocket().assumeIsolated().whenComplete { result in
             switch result {
             case .failure(let error):
                 for listener in self.listeners { listener.close(promise: nil) }
@@ -311,7 +313,7 @@ package final class PeerTransport: NetworkPort {
         }
     }
 
-    private func bindDatagrams() -> EventLoopFuture<any Channel> {
+    private func bindDatagramSocket() -> EventLoopFuture<any Channel> {
         // Bind to the first listener's address, which is already resolved. Peers prefer that address too. A peer that uses another one is
         // served by TCP.
         guard let address = listeners.first?.localAddress else { return eventLoop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
@@ -336,7 +338,7 @@ package final class PeerTransport: NetworkPort {
 
     private func bindError(_ error: any Error, _ name: String) -> TransportError {
         if (error as? IOError)?.errnoCode == EADDRINUSE { return .portInUse(address, networkProtocol: name) }
-        return .cannotBind(address, networkProtocol: name, reason: Listening.reason(error))
+        return .cannotBind(address, networkProtocol: name, reason: SocketListeners.reason(error))
     }
 
     private func tick() {
@@ -347,11 +349,11 @@ package final class PeerTransport: NetworkPort {
         tickInboundConnections()
         if usesDatagrams, datagramSocket == nil { reopenDatagramSocket() }
         requestFlush()
-        ticker = eventLoop.assumeIsolated().scheduleTask(in: limits.probeInterval) { [weak self] in self?.tick() }
+        tickTimer = eventLoop.assumeIsolated().scheduleTask(in: limits.probeInterval) { [weak self] in self?.tick() }
     }
 
     private func reportStreamChanges(at now: NIODeadline) {
-        let nodes = links.compactMap { $0.flatMap { $0.hasStreams(at: now) ? $0.peer : nil } }
+        let nodes = links.compactMap { $0.flatMap { $0.hasWorkingStreams(at: now) ? $0.peer : nil } }
         guard nodes != nodesWithStreams else { return }
         nodesWithStreams = nodes
         handlers.onStreamsChanged(nodes)
@@ -359,7 +361,7 @@ package final class PeerTransport: NetworkPort {
 
     /// Reopens a datagram socket that the kernel has closed, for example when a network went down. Meanwhile everything goes by TCP.
     private func reopenDatagramSocket() {
-        bindDatagrams().assumeIsolated().whenSuccess { channel in
+        bindDatagramSocket().assumeIsolated().whenSuccess { channel in
             guard !self.isStopped, self.datagramSocket == nil else { return channel.close(promise: nil) }
             self.useDatagramSocket(channel)
         }

@@ -25,7 +25,7 @@ final class StreamHandler: ChannelInboundHandler {
     private(set) var hasValidFrame = false
     /// The node that sends on this connection. Nil until a valid frame has identified it.
     var sender: NodeID?
-    var lastProbe: UInt64?
+    var lastProbeNumber: UInt64?
     /// Whether bytes have arrived since this node last sent an echo.
     var owesEcho = false
     /// The names in the other side's certificate. Nil if the connection is not encrypted.
@@ -38,7 +38,7 @@ final class StreamHandler: ChannelInboundHandler {
     }
 
     /// The buffered bytes that are not consumed yet. If a frame's header was refused, they begin with that frame.
-    var unread: ByteBuffer { assembler.pending }
+    var unconsumedBytes: ByteBuffer { assembler.unconsumedBytes }
 
     func close() { channel?.close(promise: nil) }
 

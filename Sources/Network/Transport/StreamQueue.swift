@@ -39,7 +39,7 @@ struct StreamQueue {
     private mutating func appendSection(_ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
         if isSent { resetBuffer() }
         // Start a new frame if the wire version has changed, since a frame of the old version can't hold the newer fields.
-        if openFrame?.version != codec.version(for: peer) { close() }
+        if openFrame?.version != codec.version(for: peer) { closeOpenFrame() }
         let frame = openFrame ?? codec.openFrame(to: peer, in: &buffer)
         openFrame = frame
         let start = buffer.writerIndex
@@ -48,13 +48,13 @@ struct StreamQueue {
             buffer.moveWriterIndex(to: start)
             return false
         }
-        if buffer.writerIndex - frame.start >= limits.frameByteCountTarget { close() }
+        if buffer.writerIndex - frame.start >= limits.frameByteCountTarget { closeOpenFrame() }
         return true
     }
 
     /// Removes and returns all frames. The caller writes them only afterwards, since a failed write re-enters the connection synchronously.
     mutating func drain() -> (frames: UInt64, bytes: ByteBuffer) {
-        close()
+        closeOpenFrame()
         let drained = (frames: frameCount, bytes: buffer)
         isSent = true
         frameCount = 0
@@ -62,7 +62,7 @@ struct StreamQueue {
         return drained
     }
 
-    mutating func discard() -> UInt64 {
+    mutating func discardAll() -> UInt64 {
         defer {
             openFrame = nil
             frameCount = 0
@@ -72,7 +72,7 @@ struct StreamQueue {
         return messageCount
     }
 
-    private mutating func close() {
+    private mutating func closeOpenFrame() {
         guard let frame = openFrame else { return }
         codec.closeFrame(frame, in: &buffer)
         frameCount += 1

@@ -46,7 +46,7 @@ package enum DropReason: String, Hashable, Sendable, CaseIterable {
         case .foreignCluster: self = .foreignCluster
         case .unknownSender: self = .unknownSender
         case .misnamedSender: self = .misnamedSender
-        case .uncertified: self = .misnamedSender
+        case .wrongCertificate: self = .misnamedSender
         case .oldRelease: self = .oldRelease
         case .noHello: self = .noHello
         case .misaddressed: self = .misaddressed

@@ -20,7 +20,7 @@ extension Introduction {
     init(from reader: inout BodyReader) throws(WireError) {
         guard let stage = Stage(rawValue: try reader.integer()) else { throw .malformed("stage") }
         let wantsAnswer = try reader.flag()
-        let origin = Origin(slot: try Slot(from: &reader), hash: try reader.integer())
+        let origin = BootstrapOrigin(slot: try Slot(from: &reader), hash: try reader.integer())
         let members = try [Configuration.Member].readMembers(from: &reader)
         let supportedLevel = try FeatureLevel(from: &reader)
         let rememberedVotes =

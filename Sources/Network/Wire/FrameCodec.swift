@@ -14,7 +14,7 @@ package final class FrameCodec {
     /// A checksum of the cluster's name and shards.
     private let shardsChecksum: UInt64
     /// A hash of each node's name, indexed by node id. 0 for an unused id.
-    private var names: [UInt32] = []
+    private var nameHashes: [UInt32] = []
     private let supportedLevel: FeatureLevel
     private var peers: [Peer] = []
     /// The cluster's identity. It is fixed at the cluster's bootstrap, and stays the same for as long as the cluster exists. 0 while this
@@ -50,9 +50,9 @@ package final class FrameCodec {
     package func addNodes(of cluster: ClusterDescription) { for node in cluster.nodes { add(node.id, named: node.name) } }
 
     package func add(_ node: NodeID, named name: String) {
-        names += repeatElement(0, count: max(0, Int(node.rawValue) + 1 - names.count))
-        peers += repeatElement(Peer(), count: names.count - peers.count)
-        names[Int(node.rawValue)] = Self.hash(ofName: name)
+        nameHashes += repeatElement(0, count: max(0, Int(node.rawValue) + 1 - nameHashes.count))
+        peers += repeatElement(Peer(), count: nameHashes.count - peers.count)
+        nameHashes[Int(node.rawValue)] = Self.hash(ofName: name)
     }
 
     package static func hash(ofName name: String) -> UInt32 { UInt32(truncatingIfNeeded: Checksum.of(Array(name.utf8))) }
@@ -63,12 +63,12 @@ package final class FrameCodec {
     package var hello: Hello {
         Hello(
             newestVersion: WireVersion.newest, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shardsChecksum,
-            name: names[Int(node.rawValue)], mapEpoch: mapEpoch, mapIdentity: mapIdentity, mapGenesis: mapGenesis)
+            name: nameHashes[Int(node.rawValue)], mapEpoch: mapEpoch, mapIdentity: mapIdentity, mapGenesis: mapGenesis)
     }
 
     /// Records the hello of a peer's probe. Throws, and records nothing, if the sender is of another cluster or too old a release.
     package func recordHello(_ hello: Hello, from peer: NodeID) throws(WireError) {
-        try check(hello, from: peer)
+        try validateHello(hello, from: peer)
         peers[Int(peer.rawValue)] = Peer(
             version: min(WireVersion.newest, max(WireVersion.floor, hello.newestVersion)), hasSaidHello: true, mapEpoch: hello.mapEpoch,
             mapIdentity: hello.mapIdentity, mapGenesis: hello.mapGenesis, clusterIdentity: hello.cluster)
@@ -77,12 +77,12 @@ package final class FrameCodec {
     /// Throws if the frame has a hello that `recordHello` would refuse. Call this before attributing the frame to a peer: a version 3
     /// header does not distinguish two clusters with the same name and shards.
     package func checkSender(of frame: Frame) throws(WireError) {
-        if let hello = try frame.peekHello() { try check(hello, from: frame.sender) }
+        if let hello = try frame.peekHello() { try validateHello(hello, from: frame.sender) }
     }
 
-    private func check(_ hello: Hello, from peer: NodeID) throws(WireError) {
+    private func validateHello(_ hello: Hello, from peer: NodeID) throws(WireError) {
         guard hello.shards == shardsChecksum, mayBeOwnCluster(hello.cluster), !hasForeignMap(hello) else { throw .foreignCluster }
-        guard hello.name == names[Int(peer.rawValue)] else { throw .misnamedSender(peer) }
+        guard hello.name == nameHashes[Int(peer.rawValue)] else { throw .misnamedSender(peer) }
         guard hello.supportedLevel >= .floor else { throw .oldRelease(peer, hello.supportedLevel) }
     }
 
@@ -134,7 +134,7 @@ package final class FrameCodec {
         buffer.writeMultipleIntegers(
             FrameHeader.magic, frame.version, 0 as UInt8, node.rawValue, receiver.rawValue, endianness: .little)
         if frame.version == WireVersion.first {
-            buffer.writeMultipleIntegers(names[Int(node.rawValue)], 0 as UInt32, shardsChecksum, 0 as UInt64, endianness: .little)
+            buffer.writeMultipleIntegers(nameHashes[Int(node.rawValue)], 0 as UInt32, shardsChecksum, 0 as UInt64, endianness: .little)
         } else {
             buffer.writeMultipleIntegers(0 as UInt32, clusterIdentity, 0 as UInt64, endianness: .little)
         }
@@ -159,8 +159,8 @@ package final class FrameCodec {
         let isFirst = header.version == WireVersion.first
         guard isFirst ? header.cluster == shardsChecksum : mayBeOwnCluster(header.cluster) else { throw .foreignCluster }
         let place = Int(header.sender.rawValue)
-        guard place > 0, place < names.count, header.sender != node else { throw .unknownSender(header.sender) }
-        guard !isFirst || header.senderName == names[place] else { throw .misnamedSender(header.sender) }
+        guard place > 0, place < nameHashes.count, header.sender != node else { throw .unknownSender(header.sender) }
+        guard !isFirst || header.senderNameHash == nameHashes[place] else { throw .misnamedSender(header.sender) }
         guard header.receiver == node else { throw .misaddressed(to: header.receiver) }
         guard header.frameByteCount <= frameByteCountMax else { throw .tooLarge(byteCount: header.frameByteCount) }
         return header
@@ -182,7 +182,7 @@ package final class FrameCodec {
     package func helloOfUnknownSender(in buffer: ByteBuffer) -> Hello? {
         var buffer = buffer
         guard let header = try? FrameHeader(peeking: buffer), header.receiver == node,
-            Int(header.sender.rawValue) >= names.count, let frame = try? readFrame(from: &buffer, header: header),
+            Int(header.sender.rawValue) >= nameHashes.count, let frame = try? readFrame(from: &buffer, header: header),
             let hello = try? frame.peekHello(), hello.shards == shardsChecksum
         else { return nil }
         return hello

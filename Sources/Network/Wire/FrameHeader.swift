@@ -40,7 +40,7 @@ package struct FrameHeader: Hashable, Sendable {
     let sender: NodeID
     let receiver: NodeID
     /// The hash of the sender's name. Only version 3 has it.
-    let senderName: UInt32
+    let senderNameHash: UInt32
     package let payloadByteCount: Int
     /// In version 3 a checksum of the cluster's name and shards, in version 5 the cluster's identity.
     let cluster: UInt64
@@ -73,7 +73,7 @@ package struct FrameHeader: Hashable, Sendable {
         self.version = version
         self.sender = NodeID(rawValue: sender)
         self.receiver = NodeID(rawValue: receiver)
-        senderName = name
+        senderNameHash = name
         payloadByteCount = Int(length)
         self.cluster = cluster
         self.checksum = checksum

@@ -44,15 +44,15 @@ extension NodeMessage {
         case .heartbeat:
             let lease = try TimeSpan(leaseFrom: &reader)
             let probe = try ProcessTime?.readOptional(from: &reader)
-            let groups = GroupSet(bytes: try reader.byteString())
+            let groups = GroupBitSet(bytes: try reader.byteString())
             var grants: NodeReadGrants?
             if reader.remaining > 0 {
-                grants = NodeReadGrants(lease: try TimeSpan(leaseFrom: &reader), groups: GroupSet(bytes: try reader.byteString()))
+                grants = NodeReadGrants(lease: try TimeSpan(leaseFrom: &reader), groups: GroupBitSet(bytes: try reader.byteString()))
             }
             self = .heartbeat(NodeHeartbeat(sentAt: sentAt, lease: lease, groups: groups, echoedProbe: probe, readGrants: grants))
         case .reply:
             let probe = try ProcessTime(from: &reader)
-            self = .reply(NodeHeartbeatReply(sentAt: sentAt, groups: GroupSet(bytes: try reader.byteString()), probe: probe))
+            self = .reply(NodeHeartbeatReply(sentAt: sentAt, groups: GroupBitSet(bytes: try reader.byteString()), probe: probe))
         }
     }
 }

@@ -13,7 +13,7 @@ package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
     /// This node's cluster file gives the sender's node id a different name.
     case misnamedSender(NodeID)
     /// The certificate on the connection belongs to a node other than the sender.
-    case uncertified(NodeID)
+    case wrongCertificate(NodeID)
     /// The sender's release is too old: its feature level is below `FeatureLevel.floor`.
     case oldRelease(NodeID, FeatureLevel)
     /// The sender's hello has not reached this process yet, so its release and its shards are unknown. The hello will follow.
@@ -35,7 +35,7 @@ package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
         case .foreignCluster: "a frame of another cluster, or of a node whose cluster file has other shards or keys"
         case .unknownSender(let node): "sender \(node) is not another node of this cluster"
         case .misnamedSender(let node): "sender \(node) has another name in this node's cluster file"
-        case .uncertified(let node): "sender \(node) shows the certificate of somebody else"
+        case .wrongCertificate(let node): "sender \(node) shows the certificate of somebody else"
         case .oldRelease(let node, let level): FeatureLevel.refusal(of: "sender \(node)", running: level.release)
         case .noHello(let node): "sender \(node) has not said hello since this node started"
         case .misaddressed(let node): "a frame for \(node)"

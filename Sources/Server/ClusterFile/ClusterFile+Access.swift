@@ -10,7 +10,7 @@ extension ClusterFile {
         guard !fields.isNull("tls") else {
             throw fields.problem("tls", "has no value: name the folder of the certificates, or leave the field out")
         }
-        if fields.isText("tls") {
+        if fields.isScalar("tls") {
             return try fields.optionalText("tls").map {
                 EncryptionSettings(folder: $0, acceptsPlaintext: false, clientsNeedCertificates: false)
             }

@@ -16,11 +16,11 @@ package enum ClusterFindings {
             return CheckFinding.intact(
                 "\(shard.name): keys \(shard.keys.text)" + source + target + names + (leader.map { ", led by \($0)" } ?? ""))
         }
-        return [size(of: cluster)] + nodes + shards + datacenterLossWarnings(of: cluster) + underReplicationWarnings(of: cluster)
+        return [sizeSummary(of: cluster)] + nodes + shards + datacenterLossWarnings(of: cluster) + underReplicationWarnings(of: cluster)
             + [unownedKeysWarning(of: cluster)].compactMap { $0 }
     }
 
-    private static func size(of cluster: ClusterDescription) -> CheckFinding {
+    private static func sizeSummary(of cluster: ClusterDescription) -> CheckFinding {
         let nodes = cluster.nodes.count
         let shards = cluster.shards.count
         let counts = Set(cluster.shards.map { cluster.nodes(of: $0).count })
@@ -33,7 +33,7 @@ package enum ClusterFindings {
         )
     }
 
-    package static func risks(of cluster: ClusterDescription) -> [String] {
+    package static func applyWarnings(of cluster: ClusterDescription) -> [String] {
         let nodes = underReplicationWarnings(of: cluster)
         return (nodes + datacenterLossWarnings(of: cluster, replicasMin: 3)).map(\.text)
     }

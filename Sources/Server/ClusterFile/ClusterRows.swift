@@ -17,7 +17,7 @@ package struct ClusterRows: Hashable, Sendable {
     package static let lists = ["settings", "nodes", "shards"]
     /// The rows that `decree apply` adds to an operator's file: where it placed replicas, and which shards it added to cover all keys.
     package static let rowsAddedByApply: [String] = ["settings/placed", "settings/added"]
-    private static let localFields = ["tls", "users", "users-file"]
+    private static let nodeLocalFields = ["tls", "users", "users-file"]
 
     package init(values: [String: String]) { self.values = values }
 
@@ -25,7 +25,7 @@ package struct ClusterRows: Hashable, Sendable {
     package init(text: String) {
         values = [:]
         var settings: [(name: String, value: Yams.Node)] = []
-        for field in Self.fields(try? Yams.compose(yaml: text)) where !Self.localFields.contains(field.name) {
+        for field in Self.fields(try? Yams.compose(yaml: text)) where !Self.nodeLocalFields.contains(field.name) {
             if Self.lists.contains(field.name) { set(field.name, Self.fields(field.value)) } else { settings.append(field) }
         }
         set("settings", settings.sorted { $0.name < $1.name }.map { ($0.name, Self.backwardCompatibleForm($0.value, of: $0.name)) })
@@ -40,7 +40,7 @@ package struct ClusterRows: Hashable, Sendable {
 
     /// Returns these rows as a cluster file, with the `tls` and user fields copied from `file`. If given, `users` replaces the user lines.
     package func text(withAccessOf file: String, users: [String]? = nil) -> String {
-        let local = Self.fields(try? Yams.compose(yaml: file)).filter { Self.localFields.contains($0.name) }
+        let local = Self.fields(try? Yams.compose(yaml: file)).filter { Self.nodeLocalFields.contains($0.name) }
         let lines: [String] = local.map { name, value in
             if name == "users", let users { "users: \(Self.yamlBlockScalar(users))\n" } else { "\(name): \(Self.inlineYAML(value))\n" }
         }

@@ -25,7 +25,8 @@ package struct InvisibleCharacters {
         lines.indices.compactMap { index in
             let line = lines[index].replacing("\t", with: " ")
             guard line.first(where: { $0 != " " }) != "#", let names = Self.describe(in: line) else { return nil }
-            return finding(at: index, "has \(names), which would become part of a name, path or password: delete it unless you mean it")
+            return problemInLine(
+                at: index, "has \(names), which would become part of a name, path or password: delete it unless you mean it")
         }
     }
 
@@ -36,7 +37,7 @@ package struct InvisibleCharacters {
         return found.isEmpty ? nil : found.prefix(3).map { "\(name(of: $1)) in column \($0 + 1)" }.joined(separator: " and ")
     }
 
-    private func finding(at index: Int, _ text: String) -> ConfigurationProblem {
+    private func problemInLine(at index: Int, _ text: String) -> ConfigurationProblem {
         ConfigurationProblem(file: file, line: index + 1, text: text)
     }
 

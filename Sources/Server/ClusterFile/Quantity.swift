@@ -39,7 +39,7 @@ package enum Quantity {
     ///
     /// The units are those of Redis and Kubernetes, in any case: `1k` is 1,000 bytes, and `1kb`, `1Ki` and `1KiB` are 1,024.
     package static func byteCount(_ text: String) -> Int? {
-        guard let terms = terms(of: text), terms.count == 1, let factor = byteFactor(of: terms[0].unit.lowercased()),
+        guard let terms = terms(of: text), terms.count == 1, let factor = bytesPerUnit(of: terms[0].unit.lowercased()),
             factor > 1 || terms[0].divisor == 1
         else { return nil }
         return Int(clamping: terms[0].multiplied(by: factor))
@@ -76,7 +76,7 @@ package enum Quantity {
         return terms
     }
 
-    private static func byteFactor(of unit: String) -> Int? {
+    private static func bytesPerUnit(of unit: String) -> Int? {
         guard let prefix = unit.first, unit != "b" else { return 1 }
         let suffix = String(unit.dropFirst())
         guard let index = sizePrefixes.firstIndex(of: prefix), ["", "b", "i", "ib"].contains(suffix) else { return nil }

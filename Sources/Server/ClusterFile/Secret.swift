@@ -9,20 +9,20 @@ package enum Secret {
     package static let defaultUsersYAML = "users: |\n  " + users
 
     /// Returns the value of the variable `name`, or else the content of the file that `name_FILE` names. Nil if both are unset or empty.
-    package static func inEnvironment(_ name: String) throws(ExitFailure) -> String? {
+    package static func readEnvironment(_ name: String) throws(ExitFailure) -> String? {
         if let bytes = value(of: name) {
             guard let text = String(validatingCString: bytes) else { throw .configuration("\(name) is not UTF-8: choose another password") }
             return text
         }
         guard let path = path(for: name) else { return nil }
-        do throws(ExitFailure) { return try inFile(path, writtenAs: path) } catch { throw .configuration("\(name)_FILE: \(error)") }
+        do throws(ExitFailure) { return try readFile(path, writtenAs: path) } catch { throw .configuration("\(name)_FILE: \(error)") }
     }
 
     /// The path in the variable `name_FILE`.
     package static func path(for name: String) -> String? { value(of: name + "_FILE").map { String(cString: $0) } }
 
     /// Reads a password from a file. Line ends and a byte order mark are stripped, but spaces are kept.
-    package static func inFile(_ path: String, writtenAs name: String) throws(ExitFailure) -> String {
+    package static func readFile(_ path: String, writtenAs name: String) throws(ExitFailure) -> String {
         // Do not quote the name: the operator may have written the password itself instead of a path.
         guard name.hasPrefix("/") || access(path, F_OK) == 0 else {
             throw .configuration("the password's file can't be read: \(String(cString: strerror(errno))); write its path")

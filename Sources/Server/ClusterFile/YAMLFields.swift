@@ -17,7 +17,7 @@ struct YAMLFields {
         var pairs: [(name: String, value: Yams.Node)] = []
         for (key, value) in merged {
             guard let name = key.scalar?.string else { throw source.problem(at: path, "the name of a field must be a plain word") }
-            source.recordLine(Self.join(path, name), line: key.mark?.line ?? value.mark?.line)
+            source.recordLine(Self.fieldPath(path, name), line: key.mark?.line ?? value.mark?.line)
             pairs.append((name, value))
         }
         self.pairs = pairs
@@ -28,7 +28,7 @@ struct YAMLFields {
 
     var file: String { source.file }
 
-    func isText(_ field: String) -> Bool { pairs.contains { $0.name == field && $0.value.scalar != nil } }
+    func isScalar(_ field: String) -> Bool { pairs.contains { $0.name == field && $0.value.scalar != nil } }
 
     /// Whether the field is present, but empty or `null`.
     func isNull(_ field: String) -> Bool { pairs.contains { $0.name == field && YAMLNormalization.isNull($0.value) } }
@@ -38,7 +38,7 @@ struct YAMLFields {
 
     func problem(_ text: String) -> ConfigurationProblem { source.problem(at: path, text) }
 
-    func problem(_ field: String, _ text: String) -> ConfigurationProblem { source.problem(at: Self.join(path, field), text) }
+    func problem(_ field: String, _ text: String) -> ConfigurationProblem { source.problem(at: Self.fieldPath(path, field), text) }
 
     mutating func optionalText(_ field: String) throws(ConfigurationProblem) -> String? {
         guard let value = readValue(field) else { return nil }
@@ -71,18 +71,18 @@ struct YAMLFields {
 
     mutating func optionalMapping(_ field: String) throws(ConfigurationProblem) -> YAMLFields? {
         guard let value = readValue(field) else { return nil }
-        return try YAMLFields(value, path: Self.join(path, field), in: source)
+        return try YAMLFields(value, path: Self.fieldPath(path, field), in: source)
     }
 
     /// Reads the mappings under user-chosen names, in the file's order. An entry whose value is just `word` yields nil.
     mutating func mappings(_ field: String, or word: String? = nil) throws(ConfigurationProblem) -> [YAMLFields?] {
         guard let value = readValue(field) else { throw missingFieldProblem(field) }
-        let outer = try YAMLFields(value, path: Self.join(path, field), in: source)
+        let outer = try YAMLFields(value, path: Self.fieldPath(path, field), in: source)
         var mappings: [YAMLFields?] = []
         for (name, value) in outer.pairs {
             guard !name.contains(".") else { throw outer.problem(name, "a name can't have a '.' in it") }
             let isWord = word != nil && value.scalar?.string == word
-            mappings.append(isWord ? nil : try YAMLFields(value, path: Self.join(outer.path, name), in: source))
+            mappings.append(isWord ? nil : try YAMLFields(value, path: Self.fieldPath(outer.path, name), in: source))
         }
         return mappings
     }
@@ -110,5 +110,5 @@ struct YAMLFields {
         return pairs.first { $0.name == field && !YAMLNormalization.isUnset($0.value, of: field) }?.value
     }
 
-    private static func join(_ path: String, _ field: String) -> String { path.isEmpty ? field : "\(path).\(field)" }
+    private static func fieldPath(_ path: String, _ field: String) -> String { path.isEmpty ? field : "\(path).\(field)" }
 }

@@ -49,7 +49,7 @@ package final class Gateway: LoopMember {
     let info: ServerInfo
     /// The estimated size of a reply, over all connections of this event loop. It is the initial estimate for a new connection.
     var replySizeEstimate: ReplySizeEstimate
-    let admission: AdmissionControl
+    let admissionControl: AdmissionControl
     package internal(set) var users = Users.unrestricted
     /// The text of the cluster's configuration file, as this node runs it. Nodes that join the cluster fetch it from here.
     package var clusterFileText = ""
@@ -96,14 +96,14 @@ package final class Gateway: LoopMember {
             eventLoop: eventLoop, shared: shared, shardCount: service.shardCount, wallClockMicroseconds: wallClockMicroseconds)
         self.clientPortAddress = clientPortAddress
         scheduler = ConnectionScheduler(eventLoop: eventLoop, latencyRecorder: latencyRecorder, throttleDuration: limits.busyReplyBackoff)
-        admission = AdmissionControl(limits, loopCount: loop.all.count)
+        admissionControl = AdmissionControl(limits, loopCount: loop.all.count)
         info = ServerInfo(decreeVersion: version, startedAt: eventLoop.now)
         scripts = ScriptRegistry(engine: scriptEngine, shared: shared, eventLoop: eventLoop, broadcast: broadcast)
         self.broadcast = broadcast
         self.wallClockMicroseconds = wallClockMicroseconds
         mayPauseOrRefuseCommands = options.mayPauseCommands
         shared.gateways.add(self, on: loop)
-        if !options.keyspaceEvents.isOff { service.setKeyChangeReporting(true) }
+        if !options.keyspaceEvents.publishesNoEvents { service.setKeyChangeReporting(true) }
         scheduleIdleCheckIfNeeded()
     }
 
@@ -111,7 +111,7 @@ package final class Gateway: LoopMember {
 
     /// Updates the gateway after the shards' key ranges have changed. It also forgets how scripts have behaved, since their keys may now
     /// lie in other shards. It must be called right after `service` has the new shards, before another command runs.
-    package func shardsChanged() {
+    package func handleShardMapChange() {
         latencyRecorder.shardCount = service.shardCount
         scripts.runHistory.removeAll()
         scripts.engine?.shardCount.store(service.shardCount, ordering: .relaxed)
@@ -134,8 +134,8 @@ package final class Gateway: LoopMember {
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitorClientIDs.isEmpty, !$0.tracking.modesByClient.isEmpty) }
         hasMonitors = isMonitored
         // Ask the shards to report changed keys only while keyspace notifications are on, or a client uses `CLIENT TRACKING`.
-        service.setKeyChangeReporting(!options.keyspaceEvents.isOff || isTracked)
-        scheduler.resumePaused()
+        service.setKeyChangeReporting(!options.keyspaceEvents.publishesNoEvents || isTracked)
+        scheduler.resumePausedConnections()
         scheduleEndOfClientPause()
         scheduleIdleCheckIfNeeded()
     }

@@ -10,7 +10,7 @@ package struct GatewayLimits: Hashable, Sendable {
     package var reservedConnectionsMax = 32
     /// A reserved connection that sends no `DECREE` command within this time is closed like any client over the limit.
     package var reservedConnectionTimeout = TimeAmount.seconds(2)
-    package var requestParsing = RequestScanner.Limits()
+    package var requestParsingLimits = RequestScanner.Limits()
     /// The largest size of one command as it is sent to a leader and stored in the log, in bytes. A larger one is refused.
     /// `raiseToFitLargestValues` raises this limit if the cluster allows large values.
     package var commandBytesMax = 8 << 20
@@ -75,7 +75,8 @@ package struct GatewayLimits: Hashable, Sendable {
     /// stays small enough for a message between nodes.
     package mutating func raiseToFitLargestValues(_ settings: ClusterSettings) {
         commandBytesMax = max(commandBytesMax, min(2 * (settings.valueBytesMax + settings.keyBytesMax) + 1024, commandBytesHardMax))
-        requestParsing.requestBytesMax = max(requestParsing.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
+        requestParsingLimits.requestBytesMax = max(
+            requestParsingLimits.requestBytesMax, 2 * (settings.valueBytesMax + settings.keyBytesMax))
     }
 
     /// The size limit of a published message. It is below `subscriberBacklogBytesMax`, because a subscriber's buffer has to hold the

@@ -28,7 +28,7 @@ package final class GatewayServer {
     ) {
         self.gateway = gateway
         self.encryption = encryption
-        gateway.shared.offersTLS.store(encryption != nil, ordering: .relaxed)
+        gateway.shared.clientPortSupportsTLS.store(encryption != nil, ordering: .relaxed)
         self.group = group ?? gateway.eventLoop
         self.log = log
         eventLoop = gateway.eventLoop
@@ -65,7 +65,7 @@ package final class GatewayServer {
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 20)
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 6)
             .serverChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: 180_000)
-        return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
+        return SocketListeners.start(bootstrap, at: address, eventLoop: eventLoop)
             .flatMapErrorThrowing { throw GatewayListenError(listener: "\(listener) port \(address)", cause: $0) }
             .assumeIsolated()
             .map { [self] (opened: [any Channel]) -> Void in
@@ -164,7 +164,7 @@ package struct GatewayListenError: Error, CustomStringConvertible {
     init(listener: String, cause: any Error) {
         switch cause {
         case let error as IOError where error.errnoCode == EADDRINUSE: description = "\(listener) is in use by another process"
-        default: description = "\(listener) can't be opened: \(Listening.reason(cause))"
+        default: description = "\(listener) can't be opened: \(SocketListeners.reason(cause))"
         }
     }
 }

@@ -8,15 +8,15 @@ package enum NodeProcess {
     /// its parent process.
     package static func run(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int?, stopsWhenInputEnds: Bool,
-        logSettings: LogSettings, login: PasswordPolicy, restore: NodeRecovery.Restore
+        logSettings: LogSettings, login: PasswordPolicy, restore: NodeRecovery.DirectoryBuilder
     ) async throws(ExitFailure) {
         ProcessSetup.ignoreSignals()
-        let log = NodeLog.make(node: nodeName, logSettings)
+        let log = NodeLog.makeLogger(node: nodeName, logSettings)
         let requests = ProcessRequests(includesEndOfInput: stopsWhenInputEnds)
         let manager = ServiceManager.ofThisProcess
         var recovery: Result<[String], ExitFailure>?
         while true {
-            manager?.notify("opens its files in \(directory)")
+            manager?.notifyStatus("opens its files in \(directory)")
             if let former = try NodeRecovery.finish(in: directory) {
                 log.warning("is a cluster of its own now; its former files are in \(former)")
             }

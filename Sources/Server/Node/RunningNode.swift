@@ -85,14 +85,14 @@ package final class RunningNode: Sendable {
         let requests = MapFollowerQueue()
         let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name), log: log)
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
-        let parts = NodeContext(
+        let context = NodeContext(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
             encryption: access.encryption, sharedInfo: SharedNodeInfo(users: protection.effectiveUsers(users)),
             clusterFileText: configuration.redactedText,
-            mapIdentity: MapIdentity(in: directory, hadMap: hasMap), requests: requests, manager: manager, log: log)
+            mapIdentity: MapIdentity(in: directory, hadMapAtStartup: hasMap), requests: requests, manager: manager, log: log)
         do {
             runtime = try await .start(
-                parts, map: configuration.copy?.map, clientsMax: clientsMax, users: protection.effectiveUsers(users),
+                context, map: configuration.copy?.map, clientsMax: clientsMax, users: protection.effectiveUsers(users),
                 awaitsUsers: isNew || !hasMap || awaitsProtection)
         } catch {
             storage.close()
@@ -100,7 +100,7 @@ package final class RunningNode: Sendable {
         }
         log.notice("serving clients on \(node.client), peers on \(node.peer)")
         if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
-        if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
+        if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.octalMode)") }
         if protection.effectiveUsers(users).allowsAnonymousFullAccess, !cluster.needsClientCertificates {
             log.notice("no password: \(AccessFiles.openAccessWarning(node))")
         }
@@ -111,14 +111,14 @@ package final class RunningNode: Sendable {
         self.storage = storage
         self.log = log
         let nodeUsers = NodeUsers(
-            files: usersInFiles, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, awaitsProtection: awaitsProtection,
+            files: usersInFiles, changes: userChanges, isNew: isNew, awaitsShardList: !hasMap, awaitsProtection: awaitsProtection,
             directory: directory, passwordGuard: passwordGuard, protection: protection, runtime, log: log)
         accessFilesWatchTask = Self.watchAccessFiles(access, since: clusterFileStamp, nodeUsers, requests, log)
         self.requests = requests
-        let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)
+        let follower = MapFollower(configuration, context, runtime, users: nodeUsers, leftovers: leftovers, control: control)
         mapFollowerTask = Task { await follower.run() }
         mapPollerTask = Task { [runtime] in
-            await MapTable(runtime).watch(beginningWith: configuration.firstMap, mapPolled: requests.mapPolled)
+            await MapTable(runtime).watch(beginningWith: configuration.initialMap, mapPolled: requests.mapPolled)
         }
         guard control == nil else { return }
         // An embedded node can't ask a process to exit. So it stops itself when the map follower ends, which means that it must not serve.
@@ -147,7 +147,7 @@ package final class RunningNode: Sendable {
     /// Hands leadership over, answers the requests in flight and closes the files. Later calls do nothing.
     package func stop() async {
         guard !isStopped.exchange(true, ordering: .relaxed) else { return }
-        storage.closedReplicas.interrupt()
+        storage.closedReplicas.interruptChecks()
         accessFilesWatchTask.cancel()
         mapPollerTask.cancel()
         requests.finish()

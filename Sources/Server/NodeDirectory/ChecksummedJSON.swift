@@ -7,7 +7,7 @@ package enum ChecksummedJSON {
     private static let checksumFieldPrefixes = ["{\n  \"checksum\" : \"", "{\"checksum\":\""]
 
     /// Inserts the checksum field. `object` must have at least one field.
-    package static func adding(to object: String) -> String {
+    package static func addingChecksum(to object: String) -> String {
         let rest = "\"," + object.dropFirst()
         return checksumFieldPrefixes[object.hasPrefix("{\n") ? 0 : 1] + checksum(withoutLineEnds(rest.utf8)) + rest
     }

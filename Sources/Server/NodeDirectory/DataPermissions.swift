@@ -10,7 +10,7 @@ package enum DataPermissions {
 
     /// Restricts these entries of the directory to owner and group, recursively. Returns a warning for the first failure.
     package static func restrict(_ names: [String], in directory: String) -> String? {
-        names.flatMap { tree(at: "\(directory)/\($0)", depth: depthMax) }.compactMap(restrict).first
+        names.flatMap { pathsInTree(at: "\(directory)/\($0)", depth: depthMax) }.compactMap(restrict).first
     }
 
     /// Restricts one file or directory to owner and group, unless it has the sticky bit, like `/tmp`. Returns a warning if that fails.
@@ -28,8 +28,8 @@ package enum DataPermissions {
         if stat(directory, &status) == 0 { chmod(directory, status.st_mode & 0o7777 | S_IXOTH) }
     }
 
-    private static func tree(at path: String, depth: Int) -> [String] {
+    private static func pathsInTree(at path: String, depth: Int) -> [String] {
         let names = depth > 0 ? (try? FileLookup.names(in: path)) ?? [] : []
-        return [path] + names.flatMap { tree(at: "\(path)/\($0)", depth: depth - 1) }
+        return [path] + names.flatMap { pathsInTree(at: "\(path)/\($0)", depth: depth - 1) }
     }
 }

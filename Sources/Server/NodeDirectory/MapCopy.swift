@@ -36,7 +36,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
     /// Stores the copy durably. The caller must hold the directory's lock.
     package func write(_ directory: String) throws(ExitFailure) {
         let file = try OutputFile(Self.path(directory))
-        try file.write(Array((ChecksummedJSON.adding(to: JSONText.of(self)) + "\n").utf8))
+        try file.write(Array((ChecksummedJSON.addingChecksum(to: JSONText.of(self)) + "\n").utf8))
         try file.finish()
     }
 }

@@ -26,8 +26,8 @@ package struct RangeCheck {
         var warnings: [String] = []
         for shard in cluster.shards {
             guard let stored = shards[shard.id] ?? nil else { continue }
-            if let text = contradiction(of: shard, stored.keyTransfers) { throw StorageError(.foreign, text) }
-            let isAwaiting = shard.source != nil && stored.keyTransfers.incoming == nil
+            if let text = mismatchMessage(of: shard, stored.keyTransfers) { throw StorageError(.foreign, text) }
+            let isAwaiting = shard.source != nil && stored.keyTransfers.initialTransfer == nil
             if let text = try isAwaiting ? checkEmptyBeforeSplit(of: shard, stored) : checkKeysAreInRange(of: shard, stored) {
                 warnings.append(text)
             }
@@ -45,15 +45,15 @@ package struct RangeCheck {
         }
     }
 
-    private func contradiction(of shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
-        if let text = contradiction(ofMerge: shard, transfers) { return text }
+    private func mismatchMessage(of shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
+        if let text = mismatchMessage(ofMerge: shard, transfers) { return text }
         for transfer in transfers.all where transfer.hasLeft && transfer.link != transfers.merge?.link {
             if let receiver = cluster.removedShards.first(where: { $0.isSplitCancelled && $0.id.rawValue == transfer.receiver }) {
                 return "\(receiver.name) received keys from \(shard.name), so its split can't be called off: write both lines as they were"
             }
             guard let receiver = cluster.shards.first(where: { $0.id.rawValue == transfer.receiver }) else { continue }
-            if !hasOwned(transfer.keys, shard, transfers) {
-                let isOpenForIt = (shards[receiver.id] ?? nil)?.keyTransfers.incoming?.attempt == transfer.attempt
+            if !hasEverOwned(transfer.keys, shard, transfers) {
+                let isOpenForIt = (shards[receiver.id] ?? nil)?.keyTransfers.initialTransfer?.attempt == transfer.attempt
                 guard receiver.source == shard.id || isOpenForIt else { continue }
                 return
                     "release 0.2.0 has split \(receiver.name) off \(shard.name), which did not have its keys: see \"Splits out of order\" in docs/upgrading.md"
@@ -66,7 +66,7 @@ package struct RangeCheck {
                 return rangeMismatchMessage(of: receiver, than: transfer.keys)
             }
         }
-        guard let own = transfers.incoming else { return nil }
+        guard let own = transfers.initialTransfer else { return nil }
         let firstKey = cluster.history.firstKey(of: shard)
         switch (own.isInitialRange, own.stage >= .handedOver) {
         case (true, true) where shard.source != nil:
@@ -81,14 +81,14 @@ package struct RangeCheck {
     }
 
     /// Checks a merge against the file. A file that does not mention the merge is accepted, since it may be older.
-    private func contradiction(ofMerge shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
+    private func mismatchMessage(ofMerge shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
         guard let merge = transfers.merge, merge.hasLeft, let target = shard.target else { return nil }
         guard merge.link != .mergeInto(target.rawValue) || merge.keys != KeyBounds(shard.keys) else { return nil }
         return "\(shard.name) has been merged with other keys or into another shard than the cluster file says: restore its former line"
     }
 
-    private func hasOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
-        guard let own = transfers.incoming else { return shard.source == nil }
+    private func hasEverOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
+        guard let own = transfers.initialTransfer else { return shard.source == nil }
         // If the shard had its range from the start, accept any keys: the recorded range may have been narrowed since they left.
         return own.stage >= .handedOver && (own.isInitialRange || transfers.hasReceived(keys))
     }
@@ -110,7 +110,7 @@ package struct RangeCheck {
         let owner = cluster.ordinal(owning: key).map { cluster.shards[$0] }
         let fact =
             "\(shard.name) has the key \(KeyText.quoted(Database.name(of: key))), which the cluster file gives to \(owner?.name ?? "no shard")"
-        if stored.keyTransfers.incoming == nil, try mayHaveInterleavedKeys(shard, stored, with: owner, in: hidden) {
+        if stored.keyTransfers.initialTransfer == nil, try mayHaveInterleavedKeys(shard, stored, with: owner, in: hidden) {
             return "\(fact): clients do not find it"
         }
         let split = owner.map { ", or write from: \(shard.name) for \($0.name)" } ?? ""

@@ -8,10 +8,10 @@ import Foundation
 /// that lost its whole directory is not mistaken for a new one.
 package struct ReplicaMembershipMarkers: Sendable {
     private let directory: String
-    private let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+    private let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
 
-    private var parent: String { "\(directory)/\(ClusterDescription.mapName)" }
-    package var folder: String { parent + "/held" }
+    private var mapFolder: String { "\(directory)/\(ClusterDescription.mapName)" }
+    package var folder: String { mapFolder + "/held" }
 
     package init(in directory: String) { self.directory = directory }
 
@@ -30,18 +30,18 @@ package struct ReplicaMembershipMarkers: Sendable {
     /// Creates the shards' markers, durably.
     package func add(_ shards: [String]) throws(StorageError) {
         if !FileLookup.mayExist(folder) {
-            for path in [parent, folder] { try files.makeDirectory(path) }
+            for path in [mapFolder, folder] { try fileSystem.makeDirectory(path) }
         }
         let new = shards.filter { !contains($0) }
-        for shard in new { try files.write([], to: "\(folder)/\(shard)", at: 0) }
-        if !new.isEmpty { try files.syncDirectory(folder) }
+        for shard in new { try fileSystem.write([], to: "\(folder)/\(shard)", at: 0) }
+        if !new.isEmpty { try fileSystem.syncDirectory(folder) }
     }
 
     /// Deletes the shard's marker, durably.
     package func remove(_ shard: String) throws(StorageError) {
         guard contains(shard) else { return }
-        try files.delete("\(folder)/\(shard)")
-        try files.syncDirectory(folder)
+        try fileSystem.delete("\(folder)/\(shard)")
+        try fileSystem.syncDirectory(folder)
     }
 
     /// The message for a shard whose directory is gone, with advice.

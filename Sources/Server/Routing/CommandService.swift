@@ -23,7 +23,7 @@ package protocol CommandService: AnyObject {
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     func clientAddress(ofNode name: String) -> Address?
     func shardPlacement(of keys: [Key]) -> KeyPlacement
-    var transactionCounts: TransactionCounts { get }
+    var transactionCounts: CrossShardTransactionCounts { get }
     /// The commands that are waiting in this event loop's coordinator and shards, for `DECREE WAITS`.
     var waitingCommands: [WaitingCommand] { get }
     /// Whether this node is known to keep its own copy of the data of the key's shard.
@@ -43,7 +43,7 @@ package protocol CommandService: AnyObject {
 extension CommandService {
     package func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?) {}
     package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
-    package var transactionCounts: TransactionCounts { TransactionCounts() }
+    package var transactionCounts: CrossShardTransactionCounts { CrossShardTransactionCounts() }
     package var waitingCommands: [WaitingCommand] { [] }
     package func resetStatistics() {}
     package func clientAddress(ofNode name: String) -> Address? { nil }

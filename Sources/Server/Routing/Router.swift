@@ -53,7 +53,7 @@ extension NodeStatusProvider {
 /// - `Administration`: the requests of operators.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
-    private var keyToShardMap: KeyOwners
+    private var keyToShardMap: KeyToShardIndex
     private let keyRoutes: KeyRoutes
     /// The executor for the Paxos group that stores the cluster map, which lists the nodes and shards. That group owns no keys, so only
     /// operators' requests reach it.
@@ -66,7 +66,7 @@ package final class Router: CommandService {
     private let nodeStatusProvider: any NodeStatusProvider
     private let crossShardPort: any CrossShardPort
     /// Runs the commands whose keys lie in several shards.
-    private lazy var coordinator = Coordinator(self, commandRunner: crossShardPort, clock: clock, coordinatorID: random())
+    private lazy var coordinator = Coordinator(self, crossShardRunner: crossShardPort, clock: clock, coordinatorID: random())
 
     /// The most shards that `FLUSHALL` or `FLUSHDB` empties in one transaction, which has to lock the shards one after the other. In a
     /// larger cluster, a flush is atomic only within each shard.
@@ -110,7 +110,7 @@ package final class Router: CommandService {
         keyToShardMap.ordinal(of: key).map { keyRoutes.executorIndex(of: key, ownerOrdinal: $0, isLocal: isLocal) }
     }
 
-    package var transactionCounts: TransactionCounts { coordinator.transactionCounts }
+    package var transactionCounts: CrossShardTransactionCounts { coordinator.transactionCounts }
 
     package var waitingCommands: [WaitingCommand] {
         let inShards: [WaitingCommand] = cluster.shards.flatMap { shard in
@@ -149,7 +149,7 @@ package final class Router: CommandService {
 
     /// Returns the Paxos group at this index. Indexes below `shardCount` are the shards, and `shardCount` is the group that stores the
     /// cluster map.
-    package func paxosGroup(_ ordinal: Int) -> ShardDescription { ordinal < shardCount ? cluster.shards[ordinal] : cluster.map }
+    package func paxosGroupDescription(_ ordinal: Int) -> ShardDescription { ordinal < shardCount ? cluster.shards[ordinal] : cluster.map }
 
     func ordinal(ofGroup name: String) -> Int? {
         clusterMapGroupExecutor != nil && name == ClusterDescription.mapName ? shardCount : cluster.shards.firstIndex { $0.name == name }
@@ -176,7 +176,7 @@ package final class Router: CommandService {
                 requestedKeyCount: count, startedAt: clock.now(), now: clock.now, cluster: { self.cluster }, scanShard: read,
                 completion: completion
             )
-            .fillPage(from: cursor)
+            .readUntilPageIsFull(from: cursor)
         case .totalKeyCount(let isLocal, let database):
             countKeysPerShard(isLocal: isLocal, in: database, isExact: true, connection, failure: completion) {
                 completion(.outcome(.integer($0.reduce(0, &+))))
@@ -216,7 +216,7 @@ package final class Router: CommandService {
         let lane = keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal)
         if checked?.routerExecutorIndex != lane {
             checked = CachedLeaseCheck(
-                routerExecutorIndex: lane, shardOrdinal: ordinal, readableTable: keyRangeExecutors[lane].tableForLeaseReads())
+                routerExecutorIndex: lane, shardOrdinal: ordinal, leasedLocalTable: keyRangeExecutors[lane].tableForLeaseReads())
         }
     }
 
@@ -365,7 +365,9 @@ package final class Router: CommandService {
             guard case .outcome = reply, !reply.isDefiniteFailure else { return completion(reply) }
             let hasWritten = if case .mutation = command { true } else { false }
             executor.execute(.query(.transfers), isLocal: isLocal) { answer in
-                guard let transfers = answer.decodedKeyTransfers else { return completion(hasWritten ? .failed(.partlyApplied) : answer) }
+                guard let transfers = answer.decodedKeyTransfers else {
+                    return completion(hasWritten ? .failed(.partiallyAppliedError) : answer)
+                }
                 completion(
                     transfers.rangeAlreadyHandedOver(of: shard) != nil ? .failed(.outdatedClusterMap(shard, hasWritten: hasWritten)) : reply
                 )
@@ -392,7 +394,7 @@ package final class Router: CommandService {
         }
     }
 
-    private func noShardFailure(_ key: [UInt8]) -> ServiceFailure { .noShard(key, in: cluster) }
+    private func noShardFailure(_ key: [UInt8]) -> ServiceFailure { .noShardOwnsKey(key, in: cluster) }
 }
 
 extension Command {
@@ -400,7 +402,7 @@ extension Command {
 }
 
 extension ServiceFailure {
-    static func noShard(_ key: Key, in cluster: ClusterDescription) -> ServiceFailure {
+    static func noShardOwnsKey(_ key: Key, in cluster: ClusterDescription) -> ServiceFailure {
         .noShardForKey(cluster.unownedKeyMessage(Database.name(of: key)))
     }
 }
@@ -412,7 +414,7 @@ extension Router {
     /// Adds up the `INFO keyspace` statistics of all shards. It reads this node's own replicas where it has any.
     private func sumKeyspaceStatistics(completion: @escaping Completion) {
         checkKeyMovesAppliedLocally { [self] isLocal in
-            keyCounter(.keyCounts, isLocal: isLocal, isExact: true, .nodeInternal, failure: completion) { counts in
+            makeKeyCounter(.keyCounts, isLocal: isLocal, isExact: true, .nodeInternal, failure: completion) { counts in
                 completion(.outcome(counts.compactMap(\.self).reduce(into: KeyCounts()) { $0.add($1) }.outcome))
             }
             .count()
@@ -457,13 +459,13 @@ extension Router {
         isLocal: Bool, in database: Database, isExact: Bool, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void
     ) {
-        keyCounter(database == .first ? .count : .databaseSizes, isLocal: isLocal, isExact: isExact, connection, failure: failure) {
+        makeKeyCounter(database == .first ? .count : .databaseSizes, isLocal: isLocal, isExact: isExact, connection, failure: failure) {
             success($0.map { $0?.keyCount(in: database) ?? 1 })
         }
         .count()
     }
 
-    private func keyCounter(
+    private func makeKeyCounter(
         _ query: Query, isLocal: Bool, isExact: Bool, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([KeyCounts?]) -> Void
     ) -> ClusterKeyCounter {

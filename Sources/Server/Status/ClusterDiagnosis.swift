@@ -22,7 +22,7 @@ package struct ClusterDiagnosis {
         case checkingTable(node: Int, progress: String?, stopsShard: Bool)
         case stoppedByDamage(node: Int, reason: String)
         case noIntactTable
-        case unknownRange
+        case awaitingKeyRange
         /// `stage` is the stage of the move, as the source's leader reports it.
         case unservedKeys(source: String, stage: String?)
     }
@@ -50,7 +50,7 @@ package struct ClusterDiagnosis {
     /// without a status counts as down.
     package func findings(downSince: [String: String]?) -> [ClusterFinding] {
         let silent = status.nodes.filter { $0.status == nil }.map { finding(ofSilent: $0, downSince) }
-        return (silent + symptoms.map(finding) + otherFindings).worstFirst.prependingRootCause(lostMajorityFinding)
+        return (silent + symptoms.map(finding) + nonSymptomFindings).worstFirst.prependingRootCause(lostMajorityFinding)
     }
 
     /// The findings for `decree status`, without what it prints itself: unreachable nodes, differing tables and rolled-back directories.
@@ -61,10 +61,10 @@ package struct ClusterDiagnosis {
             default: true
             }
         }
-        return (shown.map(finding) + otherFindings).worstFirst.prependingRootCause(lostMajorityFinding)
+        return (shown.map(finding) + nonSymptomFindings).worstFirst.prependingRootCause(lostMajorityFinding)
     }
 
-    private var otherFindings: [ClusterFinding] {
+    private var nonSymptomFindings: [ClusterFinding] {
         if hasTwoHistories { return [] }
         return status.nodes.flatMap(findings) + status.mapChangeFindings(hasMajorities: shardsWithoutMajority.isEmpty)
             + stuckTransactionFindings
@@ -91,7 +91,8 @@ package struct ClusterDiagnosis {
         let isLed: Bool =
             leader != nil
             || all.contains { node, replica in
-                row.nodes[node].status?.peers.contains { $0.node == replica.leader && $0.path != "down" && !row.answers($0.node) } ?? false
+                row.nodes[node].status?.peers.contains { $0.node == replica.leader && $0.path != "down" && !row.hasAnswered($0.node) }
+                    ?? false
             }
         let voters = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.shardsOfNewestMap.first?.nodes ?? []
         // Don't count a replica that is checking its table as absent, since it comes back by itself.
@@ -133,7 +134,7 @@ package struct ClusterDiagnosis {
             }
         }
         if leader?.rangeWaitMilliseconds ?? 0 > Self.usualRangeWaitMilliseconds {
-            recordSymptom(.unknownRange)
+            recordSymptom(.awaitingKeyRange)
         } else if let source = leader?.awaitsKeysFrom {
             let moves = status.leader(of: source).flatMap { status.replica(of: source, on: $0)?.keyMoves }
             recordSymptom(.unservedKeys(source: source, stage: moves?.first { $0.shard == name }?.stage))
@@ -231,7 +232,7 @@ package struct ClusterDiagnosis {
                     "Bring \(source) back if it is down. If either has lost all its replicas, start their nodes with the lost directories, "
                         + "or restore a backup."
                 )
-            case .unknownRange:
+            case .awaitingKeyRange:
                 (
                     .failure, "\(names) \(has) begun empty, and \(verb("serve")) nothing yet: \(its) commands wait.",
                     "If \(its) nodes have started without their directories, mount those, or restore a backup; decree replace --empty gives "
@@ -247,7 +248,7 @@ package struct ClusterDiagnosis {
                 (
                     .failure,
                     "\(names): \(nodes.map { NameList.text($0) }.joined(separator: " on one side, and ")) on the other, are two clusters.",
-                    "One was restored, was recovered or began empty, and each may have writes that the other lacks (\(keyCounts(of: nodes))). "
+                    "One was restored, was recovered or began empty, and each may have writes that the other lacks (\(keyCountsText(of: nodes))). "
                         + "Stop the side that you give up, move its directories away, and keep them. "
                         + "Start its nodes with --join and the client address of a node that stays, and run decree replace for each."
                 )
@@ -311,7 +312,8 @@ package struct ClusterDiagnosis {
                 )
             case .fetchingSnapshot(let node, let isLed):
                 (
-                    .passing, "\(name(node)), \(names): \(isOne ? status.cell(status.nodes[node], names)[0] : "they fetch snapshots").",
+                    .passing,
+                    "\(name(node)), \(names): \(isOne ? status.replicaLines(status.nodes[node], names)[0] : "they fetch snapshots").",
                     isLed
                         ? "Nothing: a replica takes part once it has caught up."
                         : "If no bytes arrive while all nodes run, none has a current table: see \"Saving the only copy\" in docs/damage.md."
@@ -333,7 +335,7 @@ package struct ClusterDiagnosis {
         return !withKeys.isEmpty && withKeys.allSatisfy { $0.fetching != nil }
     }
 
-    private func keyCounts(of sides: [[String]]) -> String {
+    private func keyCountsText(of sides: [[String]]) -> String {
         sides.map { side in
             let replicas = status.nodes.filter { side.contains($0.name) }.flatMap { $0.status?.shards ?? [] }
             let counts = Dictionary(replicas.map { ($0.name, $0.keyCount ?? 0) }, uniquingKeysWith: max)
@@ -394,7 +396,7 @@ package struct ClusterDiagnosis {
         }
         if let disk = ClusterFinding.slowDisk(of: Self.name(of: node), document) { findings.append(disk) }
         if let clients = ClusterFinding.nearClientLimit(at: Self.name(of: node), document) { findings.append(clients) }
-        for peer in document.peers where status.answers(peer.node) {
+        for peer in document.peers where status.hasAnswered(peer.node) {
             let way = status.text(peer)
             guard way.contains(", no ") || peer.path == "down" else { continue }
             findings.append(

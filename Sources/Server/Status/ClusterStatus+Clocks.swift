@@ -16,11 +16,11 @@ extension ClusterStatus {
     var clockFindings: [ClusterFinding] {
         let ahead = clockLeadMillisecondsByShard.filter { $0.value > ClockReset.toleratedLeadMilliseconds }
         guard let lead = ahead.values.max() else { return [] }
-        let text = "The time of \(NameList.text(ahead.keys.sorted())) is \(Self.effect(ofClockLead: lead))."
+        let text = "The time of \(NameList.text(ahead.keys.sorted())) is \(Self.consequenceText(ofClockLead: lead))."
         return [ClusterFinding(weight: .warning, text: text, advice: Self.clockAdvice + ".")]
     }
 
-    package static func effect(ofClockLead milliseconds: Int64) -> String {
+    package static func consequenceText(ofClockLead milliseconds: Int64) -> String {
         "\(milliseconds / 1000) s ahead of the nodes' clocks: keys with EXAT or EXPIREAT expire that much too early, or are not stored"
     }
 

@@ -1,7 +1,7 @@
 /// The wording that `decree status` and the status page share.
 extension ClusterStatus {
     /// The lines that describe a node's replica of a shard. The first has its role.
-    package func cell(_ node: Answer, _ name: String) -> [String] {
+    package func replicaLines(_ node: Answer, _ name: String) -> [String] {
         guard let shard = node.status?.shards.first(where: { $0.name == name }), shard.hasReplica else {
             return [node.status == nil ? "down" : "no replica", "", "", ""]
         }

@@ -89,7 +89,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         return Dictionary(grouping: known, by: \.key).values.map { $0.map(\.name) }.sorted { $0[0] < $1[0] }
     }
 
-    package func answers(_ node: String) -> Bool { nodes.contains { $0.name == node && $0.status != nil } }
+    package func hasAnswered(_ node: String) -> Bool { nodes.contains { $0.name == node && $0.status != nil } }
 
     /// The highest slot that any replica of the shard knows to be chosen.
     package func highestChosenSlot(_ shard: String) -> UInt64 {

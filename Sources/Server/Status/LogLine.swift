@@ -27,35 +27,37 @@ package struct LogSettings: Hashable, Sendable {
 
 /// Formats one event as a line. All lines of a process have the same format, even those that bypass its logger.
 package enum LogLine {
-    private struct Setting {
+    private struct ProcessSettings {
         var form = LogSettings.Form.text
         var node: String?
     }
 
-    private static let setting = Mutex(Setting())
+    private static let processSettings = Mutex(ProcessSettings())
 
-    package static func use(_ form: LogSettings.Form, node: String?) { setting.withLock { $0 = Setting(form: form, node: node) } }
+    package static func use(_ form: LogSettings.Form, node: String?) {
+        processSettings.withLock { $0 = ProcessSettings(form: form, node: node) }
+    }
 
     package static func of(_ level: Logger.Level, node: String?, shard: String?, _ text: String) -> String {
-        let (form, ownNode) = setting.withLock { ($0.form, $0.node) }
+        let (form, ownNode) = processSettings.withLock { ($0.form, $0.node) }
         let text = text.replacing("\n", with: " ")
         let time = timestamp()
         guard form == .json else { return "\(time) \(level) \(node ?? "decree"): \(shard.map { $0 + ": " } ?? "")\(text)" }
         let fields = [("time", time), ("level", "\(level)"), ("node", node ?? ownNode), ("shard", shard), ("message", text)]
-        return "{" + fields.compactMap { name, value in value.map { "\"\(name)\":\(quoted($0))" } }.joined(separator: ",") + "}"
+        return "{" + fields.compactMap { name, value in value.map { "\"\(name)\":\(jsonQuoted($0))" } }.joined(separator: ",") + "}"
     }
 
     /// Formats a line of a command's own output as a JSON event. Nil unless the process logs JSON.
     package static func json(_ text: String, isWarning: Bool = false) -> String? {
-        setting.withLock { $0.form } == .json ? of(isWarning ? .warning : .notice, node: nil, shard: nil, text) : nil
+        processSettings.withLock { $0.form } == .json ? of(isWarning ? .warning : .notice, node: nil, shard: nil, text) : nil
     }
 
     /// Formats the reason why the program exits.
     package static func of(_ failure: ExitFailure) -> String {
-        setting.withLock { $0.form } == .json ? of(.critical, node: nil, shard: nil, failure.description) : "decree: \(failure)"
+        processSettings.withLock { $0.form } == .json ? of(.critical, node: nil, shard: nil, failure.description) : "decree: \(failure)"
     }
 
-    private static func quoted(_ text: String) -> String {
+    private static func jsonQuoted(_ text: String) -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .withoutEscapingSlashes
         return (try? encoder.encode(text)).map { PrintableText.json(String(decoding: $0, as: UTF8.self)) } ?? "\"\""

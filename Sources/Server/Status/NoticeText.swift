@@ -30,7 +30,7 @@ package enum NoticeText {
             own release, or once it has been upgraded
             """
         case .expiryClockAheadOfWallClocks(let lead):
-            "the shard's time is \(ClusterStatus.effect(ofClockLead: lead)). \(ClusterStatus.clockAdvice)"
+            "the shard's time is \(ClusterStatus.consequenceText(ofClockLead: lead)). \(ClusterStatus.clockAdvice)"
         case .noDiskSpaceForSnapshot(let shortage): "the disk needs \(shortage) for a snapshot, which a backup or a replica waits for"
         case .snapshotRefused(let slot, let text): "the snapshot at slot \(slot) was refused, another is fetched: \(text)"
         }
@@ -56,7 +56,7 @@ package enum NoticeText {
             case .tableStalled(let span): "the table has not applied anything for \(milliseconds(span))"
             case .noQuorum(let span): "no quorum has answered for \(milliseconds(span))"
             case .newConfiguration: "the members of a new configuration have to be asked first"
-            case .windowFull: "more slots were reported than may be open at once"
+            case .recoveryWindowFull: "more slots were reported than may be open at once"
             }
         }
         func text(_ reason: NonMemberReason) -> String {
@@ -105,7 +105,7 @@ package enum NoticeText {
         case .isNotMember(let reason): "this replica is not a member of its group and does not vote: \(text(reason))"
         case .isCandidate(let ballot): "stands for election with \(name(ballot))"
         case .leads(let ballot): "leads with \(name(ballot))"
-        case .slowsWrites(let node): node.map { "slows writes down, so that \(name($0)) catches up" } ?? "no longer slows writes down"
+        case .throttlingWrites(let node): node.map { "slows writes down, so that \(name($0)) catches up" } ?? "no longer slows writes down"
         case .steppedDown(let ballot, let reason): "no longer leads with \(name(ballot)): \(text(reason))"
         case .follows(let node, let ballot): "follows \(name(node)), \(name(ballot))"
         case .handsOver(let node): "hands leadership over to \(name(node))"
@@ -118,8 +118,8 @@ package enum NoticeText {
         case .changesMembers(let members):
             "the members become \(members.map { name($0.node) + ($0.isVoter ? "" : " (learner)") }.joined(separator: ", "))"
         case .replacement(let node, let answer): "replacement of \(name(node)): \(text(answer))"
-        case .raisesLevel(let level): "every member supports feature level \(level): the group uses it from now on"
-        case .promotes(let node): "\(name(node)) has caught up, and is promoted to a voter"
+        case .raisingFeatureLevel(let level): "every member supports feature level \(level): the group uses it from now on"
+        case .promotingLearner(let node): "\(name(node)) has caught up, and is promoted to a voter"
         case .snapshotNeeded(let slot): "no log holds what this replica lacks: it waits for a snapshot at slot \(slot) or above"
         case .snapshotInstalled(let slot): "the table is that of a snapshot at slot \(slot)"
         case .logTooLarge(let node, let slot):
@@ -133,7 +133,7 @@ package enum NoticeText {
     static func of(_ blocker: BootstrapBlocker, name: (NodeID) -> String) -> String {
         switch blocker {
         case .lostMembers(let nodes): lostFoundingMembersText(nodes.map(name))
-        case .otherMembers(let node): "a replica was lost during the bootstrap, and \(name(node)) has stored other first members"
+        case .memberListDiffers(let node): "a replica was lost during the bootstrap, and \(name(node)) has stored other first members"
         case .tooManyWitnesses: "most replicas were made as witnesses, under different cluster files"
         }
     }

@@ -10,7 +10,7 @@ import Foundation
 /// Turns the reports of a node's parts into its status, with the names of its cluster file.
 package struct StatusComposer {
     /// What a node knows of one group.
-    package struct Group {
+    package struct GroupInfo {
         /// Nil if the node has no replica of the group.
         let report: ShardReport?
         let remoteLeader: NodeID?
@@ -30,7 +30,7 @@ package struct StatusComposer {
     /// Builds the node's status. The caller adds the process's ID, uptime and clients.
     package func document(
         of node: NodeDescription, map: StatusDocument.Map? = nil, peers: [PeerStatus] = [], _ counters: TransportCounters = .init(),
-        group: (ShardDescription) -> Group
+        group: (ShardDescription) -> GroupInfo
     ) -> StatusDocument {
         func view(of shard: ShardDescription) -> StatusDocument.Shard {
             let group = group(shard)
@@ -167,6 +167,6 @@ extension StatusDocument.Transport {
 extension StatusDocument.Certificate {
     package init(_ expiry: CertificateExpiry) {
         func seconds(until date: Date) -> Int64 { Int64(date.timeIntervalSinceNow.rounded(.down)) }
-        self.init(expiresInSeconds: seconds(until: expiry.own), authorityExpiresInSeconds: expiry.authority.map(seconds))
+        self.init(expiresInSeconds: seconds(until: expiry.nodeCertificate), authorityExpiresInSeconds: expiry.authority.map(seconds))
     }
 }

@@ -7,7 +7,7 @@ package enum SHA1 {
         bytes.withUnsafeBytes { whole in
             var start = 0
             while start + 64 <= whole.count {
-                process(UnsafeRawBufferPointer(rebasing: whole[start..<start + 64]), &words, &state)
+                processBlock(UnsafeRawBufferPointer(rebasing: whole[start..<start + 64]), &words, &state)
                 start += 64
             }
             // Pad the input: its remaining bytes, a 1 bit, zeros, and its length in bits fill one or two blocks.
@@ -16,7 +16,7 @@ package enum SHA1 {
             withUnsafeBytes(of: (UInt64(whole.count) * 8).bigEndian) { last += $0 }
             last.withUnsafeBytes { rest in
                 for start in stride(from: 0, to: rest.count, by: 64) {
-                    process(UnsafeRawBufferPointer(rebasing: rest[start..<start + 64]), &words, &state)
+                    processBlock(UnsafeRawBufferPointer(rebasing: rest[start..<start + 64]), &words, &state)
                 }
             }
         }
@@ -24,12 +24,12 @@ package enum SHA1 {
     }
 
     /// The digest as 40 lower-case hexadecimal digits.
-    package static func hexadecimal(_ bytes: [UInt8]) -> [UInt8] {
+    package static func hexDigest(_ bytes: [UInt8]) -> [UInt8] {
         let digits = Array("0123456789abcdef".utf8)
         return hash(bytes).flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
     }
 
-    private static func process(_ block: UnsafeRawBufferPointer, _ words: inout [UInt32], _ state: inout [UInt32]) {
+    private static func processBlock(_ block: UnsafeRawBufferPointer, _ words: inout [UInt32], _ state: inout [UInt32]) {
         for index in 0..<16 { words[index] = UInt32(bigEndian: block.loadUnaligned(fromByteOffset: index * 4, as: UInt32.self)) }
         for index in 16..<80 {
             words[index] = (words[index - 3] ^ words[index - 8] ^ words[index - 14] ^ words[index - 16]).rotated(by: 1)

@@ -40,7 +40,7 @@ package enum XXH3 {
         if let first = input.first, let last = input.last {
             let bytes = [input[input.count / 2], first, UInt8(input.count), last]
             state = bytes.reduce(0) { $0 << 8 | UInt64($1) }
-            state ^= secret.halfWord(at: 0) ^ secret.halfWord(at: 4)
+            state ^= secret.uint32(at: 0) ^ secret.uint32(at: 4)
         }
         state = state.xorShifted(by: 33) &* primes64[1]
         state = state.xorShifted(by: 29) &* primes64[2]
@@ -49,7 +49,7 @@ package enum XXH3 {
 
     private static func hashUpTo8Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         let factor: UInt64 = 0x9FB2_1C65_1E98_DF25
-        var state = input.halfWord(at: 0) << 32 | input.halfWord(at: input.count - 4)
+        var state = input.uint32(at: 0) << 32 | input.uint32(at: input.count - 4)
         state ^= secret.uint64(at: 8) ^ secret.uint64(at: 16)
         state ^= state.rotatedLeft(by: 49) ^ state.rotatedLeft(by: 24)
         state &*= factor
@@ -60,13 +60,13 @@ package enum XXH3 {
     private static func hashUpTo16Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         let low = input.uint64(at: 0) ^ secret.uint64(at: 24) ^ secret.uint64(at: 32)
         let high = input.uint64(at: input.count - 8) ^ secret.uint64(at: 40) ^ secret.uint64(at: 48)
-        return avalanche(UInt64(input.count) &+ low.byteSwapped &+ high &+ fold(low, high))
+        return avalanche(UInt64(input.count) &+ low.byteSwapped &+ high &+ multiplyAndFold(low, high))
     }
 
     private static func hashUpTo240Bytes(_ input: Buffer, _ secret: Buffer) -> UInt64 {
         func mix(_ offset: Int, _ secretOffset: Int) -> UInt64 {
             let low = input.uint64(at: offset) ^ secret.uint64(at: secretOffset)
-            return fold(low, input.uint64(at: offset + 8) ^ secret.uint64(at: secretOffset + 8))
+            return multiplyAndFold(low, input.uint64(at: offset + 8) ^ secret.uint64(at: secretOffset + 8))
         }
         var state = UInt64(input.count) &* primes64[0]
         if input.count <= 128 {
@@ -102,11 +102,11 @@ package enum XXH3 {
         accumulate(input.count - 64, 121)
         for lane in 0..<8 { lanes[lane] ^= secret.uint64(at: 11 + 8 * lane) }
         var state = UInt64(input.count) &* primes64[0]
-        for lane in stride(from: 0, to: 8, by: 2) { state &+= fold(lanes[lane], lanes[lane + 1]) }
+        for lane in stride(from: 0, to: 8, by: 2) { state &+= multiplyAndFold(lanes[lane], lanes[lane + 1]) }
         return avalanche(state)
     }
 
-    private static func fold(_ one: UInt64, _ other: UInt64) -> UInt64 {
+    private static func multiplyAndFold(_ one: UInt64, _ other: UInt64) -> UInt64 {
         let (high, low): (UInt64, UInt64) = one.multipliedFullWidth(by: other)
         return high ^ low
     }
@@ -116,7 +116,7 @@ package enum XXH3 {
 
 extension UnsafeRawBufferPointer {
     fileprivate func uint64(at offset: Int) -> UInt64 { loadUnaligned(fromByteOffset: offset, as: UInt64.self).littleEndian }
-    fileprivate func halfWord(at offset: Int) -> UInt64 { UInt64(loadUnaligned(fromByteOffset: offset, as: UInt32.self).littleEndian) }
+    fileprivate func uint32(at offset: Int) -> UInt64 { UInt64(loadUnaligned(fromByteOffset: offset, as: UInt32.self).littleEndian) }
 }
 
 extension UInt64 {

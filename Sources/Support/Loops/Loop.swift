@@ -11,7 +11,7 @@ package final class Loop {
     private let inbox: Inbox
     private var loopsToWake: [Int] = []
     /// The batch that is being run. It is swapped with the inbox's array, so that both keep their capacity.
-    private var batch: [@Sendable () -> Void] = []
+    private var runningBatch: [@Sendable () -> Void] = []
 
     /// The bytes that each work item adds to its inbox's size, on top of its payload.
     private static let workOverheadBytes = 256
@@ -48,25 +48,25 @@ package final class Loop {
     }
 
     package func handleWakeUp() {
-        inbox.state.withLock { $0.isWaking = false }
+        inbox.state.withLock { $0.isWakeUpPending = false }
         runPostedWork()
     }
 
     /// Runs the work that other loops have posted. Call this before handling any input from outside: a client may have had a reply from
     /// another loop, and expect to see the effects of the work that was posted before that reply.
     package func runPostedWork() {
-        guard inbox.byteCount.load(ordering: .acquiring) > 0, batch.isEmpty else { return }
-        var taken = batch
-        batch = []
+        guard inbox.byteCount.load(ordering: .acquiring) > 0, runningBatch.isEmpty else { return }
+        var taken = runningBatch
+        runningBatch = []
         inbox.state.withLock { [all, inbox] state in
             swap(&state.work, &taken)
             if inbox.byteCount.exchange(0, ordering: .relaxed) > all.backlogBytesMax {
                 all.backloggedLoopCount.subtract(1, ordering: .relaxed)
             }
         }
-        swap(&batch, &taken)
-        for work in batch { work() }
-        batch.removeAll(keepingCapacity: true)
+        swap(&runningBatch, &taken)
+        for work in runningBatch { work() }
+        runningBatch.removeAll(keepingCapacity: true)
     }
 }
 

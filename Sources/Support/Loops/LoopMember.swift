@@ -6,19 +6,19 @@ package final class PerLoop<Member: AnyObject>: Sendable {
         unowned let member: Member
     }
 
-    private let boxes: [NIOLoopBoundBox<UnownedMember?>]
+    private let memberByLoop: [NIOLoopBoundBox<UnownedMember?>]
 
-    package init(_ loops: LoopSet) { boxes = loops.eventLoops.map { .makeEmptyBox(valueType: UnownedMember.self, eventLoop: $0) } }
+    package init(_ loops: LoopSet) { memberByLoop = loops.eventLoops.map { .makeEmptyBox(valueType: UnownedMember.self, eventLoop: $0) } }
 
-    package func add(_ member: Member, on loop: Loop) { boxes[loop.index].value = UnownedMember(member: member) }
+    package func add(_ member: Member, on loop: Loop) { memberByLoop[loop.index].value = UnownedMember(member: member) }
 
     package subscript(index: Int) -> Member {
-        guard let place = boxes[index].value else { fatalError("invariant violated: a loop has its members before it takes work") }
+        guard let place = memberByLoop[index].value else { fatalError("invariant violated: a loop has its members before it takes work") }
         return place.member
     }
 
     /// The object of the caller's loop.
-    package var current: Member { self[boxes.firstIndex { $0.eventLoop.inEventLoop } ?? 0] }
+    package var current: Member { self[memberByLoop.firstIndex { $0.eventLoop.inEventLoop } ?? 0] }
 }
 
 /// An object that exists once on each loop. Work for its own loop runs inline. Completions are called on the caller's loop.

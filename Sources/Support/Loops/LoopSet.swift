@@ -31,7 +31,7 @@ final class Inbox: Sendable {
         var work: [@Sendable () -> Void] = []
         var wake: (@Sendable () -> Void)?
         /// Whether `wake` has been called, and the loop has not woken up yet.
-        var isWaking = false
+        var isWakeUpPending = false
     }
 
     let state = Mutex(State())
@@ -40,8 +40,8 @@ final class Inbox: Sendable {
 
     func wakeIfNeeded() {
         let wake: (@Sendable () -> Void)? = state.withLock { state in
-            guard !state.work.isEmpty, !state.isWaking, let wake = state.wake else { return nil }
-            state.isWaking = true
+            guard !state.work.isEmpty, !state.isWakeUpPending, let wake = state.wake else { return nil }
+            state.isWakeUpPending = true
             return wake
         }
         wake?()

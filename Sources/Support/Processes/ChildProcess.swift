@@ -3,36 +3,36 @@ import Synchronization
 
 /// A child process whose output goes to files. `poll` and `wait` reap it, so that no zombie remains.
 package final class ChildProcess: Sendable {
-    package enum Ending: Hashable, Sendable {
+    package enum ExitStatus: Hashable, Sendable {
         case exited(Int32)
         case signaled(Int32)
     }
 
-    package let identifier: Int32
-    private let ending = Mutex<Ending?>(nil)
+    package let processID: Int32
+    private let exitStatus = Mutex<ExitStatus?>(nil)
 
     /// Appends standard output and standard error to one file.
     package init(_ arguments: [String], standardError: String, input: Int32? = nil) throws {
-        identifier = try Spawning.start(arguments, input: input, output: .file(standardError))
+        processID = try ProcessSpawner.start(arguments, input: input, output: .file(standardError))
     }
 
     /// How the process ended; nil while it runs.
-    package func poll() -> Ending? {
-        ending.withLock { ending in
+    package func poll() -> ExitStatus? {
+        exitStatus.withLock { exitStatus in
             var status: Int32 = 0
-            guard ending == nil, waitpid(identifier, &status, WNOHANG) == identifier else { return ending }
-            ending = status & 0x7F == 0 ? .exited((status >> 8) & 0xFF) : .signaled(status & 0x7F)
-            return ending
+            guard exitStatus == nil, waitpid(processID, &status, WNOHANG) == processID else { return exitStatus }
+            exitStatus = status & 0x7F == 0 ? .exited((status >> 8) & 0xFF) : .signaled(status & 0x7F)
+            return exitStatus
         }
     }
 
     /// Waits for the end of the process, for at most `seconds`.
-    package func wait(seconds: Double) -> Ending? { Deadline(seconds).wait(pollMilliseconds: 2) { poll() != nil } ? poll() : nil }
+    package func wait(seconds: Double) -> ExitStatus? { Deadline(seconds).wait(pollMilliseconds: 2) { poll() != nil } ? poll() : nil }
 
     /// Sends a signal, unless the process has ended.
     package func signal(_ number: Int32) {
-        ending.withLock { ending in
-            if ending == nil { kill(identifier, number) }
+        exitStatus.withLock { exitStatus in
+            if exitStatus == nil { kill(processID, number) }
         }
     }
 
@@ -41,12 +41,12 @@ package final class ChildProcess: Sendable {
         signal(SIGSTOP)
         _ = Deadline(30).wait(pollMilliseconds: 1) {
             var state = siginfo_t()
-            return poll() != nil || waitid(P_PID, id_t(identifier), &state, WSTOPPED | WNOHANG | WNOWAIT) == 0 && state.si_signo == SIGCHLD
+            return poll() != nil || waitid(P_PID, id_t(processID), &state, WSTOPPED | WNOHANG | WNOWAIT) == 0 && state.si_signo == SIGCHLD
         }
     }
 
     @discardableResult
-    package func killAndWait() -> Ending? {
+    package func killAndWait() -> ExitStatus? {
         signal(SIGKILL)
         return wait(seconds: 30)
     }

@@ -2,12 +2,12 @@ import Glibc
 
 /// A timeout for polling a condition. Jumps of the wall clock do not affect it.
 package struct Deadline {
-    private let end: ContinuousClock.Instant?
+    private let expiresAt: ContinuousClock.Instant?
 
     /// Creates a deadline `seconds` from now. With nil, it never passes.
-    package init(_ seconds: Double?) { end = seconds.map { ContinuousClock.now + .seconds($0) } }
+    package init(_ seconds: Double?) { expiresAt = seconds.map { ContinuousClock.now + .seconds($0) } }
 
-    package var isPast: Bool { end.map { ContinuousClock.now >= $0 } ?? false }
+    package var hasPassed: Bool { expiresAt.map { ContinuousClock.now >= $0 } ?? false }
 
     /// Returns true as soon as the condition holds, and false if it does not hold before the deadline.
     package func wait<Failure>(pollMilliseconds: UInt32 = 20, until condition: () throws(Failure) -> Bool) throws(Failure) -> Bool {
@@ -17,7 +17,7 @@ package struct Deadline {
 
     /// Sleeps before another attempt. Returns false without sleeping if the deadline has passed.
     package func pause(milliseconds: UInt32) -> Bool {
-        guard !isPast else { return false }
+        guard !hasPassed else { return false }
         usleep(milliseconds * 1000)
         return true
     }

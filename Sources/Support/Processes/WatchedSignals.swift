@@ -7,31 +7,31 @@ import Synchronization
 package struct WatchedSignals {
     package typealias Handler = @Sendable (Int32) -> Void
 
-    private let numbers: [Int32]
+    private let signalNumbers: [Int32]
 
     private static let handlers = Mutex<[Int32: Handler]>([:])
     /// The socket into which the signal handler writes the signal's number, for a thread to read. A handler may not lock or allocate.
-    private static let descriptor: Int32? = startReader()
+    private static let notificationSocket: Int32? = startReader()
 
     /// `handler` is called on any thread. If the process has no free file descriptors, the signals keep their default actions.
-    package init(_ numbers: [Int32], handler: @escaping Handler) {
-        self.numbers = numbers
-        guard Self.descriptor != nil else { return }
-        for number in numbers {
+    package init(_ signalNumbers: [Int32], handler: @escaping Handler) {
+        self.signalNumbers = signalNumbers
+        guard Self.notificationSocket != nil else { return }
+        for number in signalNumbers {
             Self.handlers.withLock { $0[number] = handler }
-            signal(number) { WatchedSignals.post($0) }
+            signal(number) { WatchedSignals.forwardToReader($0) }
         }
     }
 
     /// Restores the signals' default actions.
     package func release() {
-        for number in numbers { DefaultSignals.restore(number) }
+        for number in signalNumbers { DefaultSignals.restore(number) }
     }
 
-    private static func post(_ number: Int32) {
+    private static func forwardToReader(_ number: Int32) {
         let interruptedError = errno
         var byte = UInt8(truncatingIfNeeded: number)
-        _ = send(descriptor ?? -1, &byte, 1, Int32(MSG_DONTWAIT))
+        _ = send(notificationSocket ?? -1, &byte, 1, Int32(MSG_DONTWAIT))
         errno = interruptedError
     }
 

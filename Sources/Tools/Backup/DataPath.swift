@@ -71,7 +71,7 @@ package enum DataPath: Hashable {
             return .file(path, caveat: "\(given) has only one of the \(shards.count) shards of \(folder)")
         }
         // WAL mode alone does not identify a node's table, since `VACUUM INTO` turns it off in its copy.
-        let isNodesTable = header.usesWAL || manifest == nil && (try? StoredTable(path: path))?.listsMembers == false
+        let isNodesTable = header.usesWAL || manifest == nil && (try? StoredTable(path: path))?.hasMemberList == false
         return .file(path, caveat: isNodesTable ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
     }
 

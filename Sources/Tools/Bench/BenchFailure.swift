@@ -2,16 +2,16 @@
 package struct BenchFailure: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
     /// Whether the user's options are at fault, and not the servers.
-    package let isUsage: Bool
+    package let isUsageError: Bool
     /// Whether another attempt would fail in the same way.
     var isPermanent = false
 
-    package init(_ description: String, isUsage: Bool = false) {
+    package init(_ description: String, isUsageError: Bool = false) {
         self.description = description
-        self.isUsage = isUsage
+        self.isUsageError = isUsageError
     }
 
-    package static func usage(_ description: String) -> BenchFailure { BenchFailure(description, isUsage: true) }
+    package static func usage(_ description: String) -> BenchFailure { BenchFailure(description, isUsageError: true) }
 }
 
 /// Throws a usage error with `text` unless `condition` holds.

@@ -25,7 +25,7 @@ package struct ClusterIdentity {
     }
 
     /// Adds the genesis IDs from `other` for the shards that have started since this identity was recorded.
-    mutating func learn(from other: ClusterIdentity) {
+    mutating func addGeneses(from other: ClusterIdentity) {
         geneses.merge(other.geneses) { own, _ in own }
         mapIdentity = mapIdentity ?? other.mapIdentity
     }

@@ -50,7 +50,7 @@ package final class NodeClient: Sendable {
     private let stream: ChannelStream
     private let client: Mutex<BlockingClient<ChannelStream>>
     /// The `AUTH` command. Nil without a password.
-    private let login: [String]?
+    private let loginCommand: [String]?
     private let needsLogin = Mutex<Bool>(true)
     private let passwordHint: String
 
@@ -61,12 +61,12 @@ package final class NodeClient: Sendable {
         passwordHint: String = "Name a user with --user, and the password in DECREE_PASSWORD."
     ) throws(QueryError) {
         let inbox = Inbox()
-        stream = ChannelStream(channel: try Self.connected(to: address, access, inbox), inbox: inbox)
+        stream = ChannelStream(channel: try Self.connectedChannel(to: address, access, inbox), inbox: inbox)
         self.address = address
         self.passwordHint = passwordHint
         client = Mutex(BlockingClient(stream, replyBytesMax: replyBytesMax))
         // Before version 6, Redis's `AUTH` takes no user name.
-        login = access.password.map { ["AUTH"] + (access.user.map { [$0] } ?? []) + [$0] }
+        loginCommand = access.password.map { ["AUTH"] + (access.user.map { [$0] } ?? []) + [$0] }
     }
 
     deinit {
@@ -93,7 +93,7 @@ package final class NodeClient: Sendable {
     package func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> Reply {
         try request(arguments, timeoutSeconds: timeoutSeconds)
         do throws(QueryError) { return try answer(by: .now() + .seconds(timeoutSeconds)) } catch {
-            guard login != nil, arguments != login, error.code == .noauth else { throw error }
+            guard loginCommand != nil, arguments != loginCommand, error.code == .noauth else { throw error }
         }
         // Log in again, since a new node may have received the cluster's users only between the login and the command.
         needsLogin.withLock { $0 = true }
@@ -103,9 +103,9 @@ package final class NodeClient: Sendable {
 
     /// Sends a command without waiting for its answer. It waits only for the login, if one is due.
     package func request(_ arguments: [String], timeoutSeconds: Int) throws(QueryError) {
-        if let login, needsLogin.withLock({ exchange(&$0, with: false) }) {
-            do throws(QueryError) { _ = try ask(login, timeoutSeconds: timeoutSeconds) } catch {
-                if login.last == "", error.description.contains("WRONGPASS") {
+        if let loginCommand, needsLogin.withLock({ exchange(&$0, with: false) }) {
+            do throws(QueryError) { _ = try ask(loginCommand, timeoutSeconds: timeoutSeconds) } catch {
+                if loginCommand.last == "", error.description.contains("WRONGPASS") {
                     throw QueryError(reply: "WRONGPASS this user needs a password: put it into the variable DECREE_PASSWORD")
                 }
                 guard error.description.contains("without any password configured") else { throw error }
@@ -158,7 +158,7 @@ package final class NodeClient: Sendable {
         }
     }
 
-    private static func connected(to address: Address, _ access: NodeAccess, _ inbox: Inbox) throws(QueryError) -> any Channel {
+    private static func connectedChannel(to address: Address, _ access: NodeAccess, _ inbox: Inbox) throws(QueryError) -> any Channel {
         let bootstrap = Self.bootstrap(to: address, try context(of: access), on: MultiThreadedEventLoopGroup.singleton, handler: inbox)
         do { return try bootstrap.connect(host: address.host, port: address.port).wait() } catch {
             throw QueryError("\(address): \(reason(error))")

@@ -36,7 +36,7 @@ package struct NodeRoutes: Sendable {
             return status
         }
         let entry = RouteTable.Entry(
-            endpoint: endpoint, advertised: probe(status, at: endpoint), identity: identity, status: status)
+            endpoint: endpoint, advertised: probeAdvertisedAddress(status, at: endpoint), identity: identity, status: status)
         table.contents.withLock { $0 = RouteTable.Contents(entry: entry) }
         return status
     }
@@ -46,7 +46,7 @@ package struct NodeRoutes: Sendable {
         if let kept = table.takeConnection(to: target) {
             do throws(QueryError) {
                 let status = try kept.status(seconds: table.route(to: target) == .direct ? seconds : endpointTimeoutSeconds)
-                table.keep(kept, to: target)
+                table.keepIdleConnection(kept, to: target)
                 cacheEntryStatus(status)
                 return status
             } catch {
@@ -54,7 +54,7 @@ package struct NodeRoutes: Sendable {
             }
         }
         let connection = try connect(to: target)
-        if isFromTarget(connection.status, target) { table.keep(connection.client, to: target) }
+        if isFromTarget(connection.status, target) { table.keepIdleConnection(connection.client, to: target) }
         return connection.status
     }
 
@@ -64,15 +64,15 @@ package struct NodeRoutes: Sendable {
             client = kept
         } else {
             let connection = try connect(to: target)
-            guard isFromTarget(connection.status, target) else { throw Self.mismatch(connection.status, at: target.address) }
+            guard isFromTarget(connection.status, target) else { throw Self.wrongNodeError(connection.status, at: target.address) }
             client = connection.client
         }
         do throws(QueryError) {
             let reply = try client.ask(words, timeoutSeconds: seconds)
-            table.keep(client, to: target)
+            table.keepIdleConnection(client, to: target)
             return reply
         } catch {
-            if error.serverReplied { table.keep(client, to: target) }
+            if error.serverReplied { table.keepIdleConnection(client, to: target) }
             throw error
         }
     }
@@ -95,7 +95,7 @@ package struct NodeRoutes: Sendable {
 
     // MARK: Choosing a route
 
-    private func probe(_ status: StatusDocument, at endpoint: Address) -> RouteTable.Entry.Advertised {
+    private func probeAdvertisedAddress(_ status: StatusDocument, at endpoint: Address) -> RouteTable.Entry.AdvertisedDestination {
         guard let own = status.nodes.first(where: { $0.name == status.node }), let address = try? Address(client: own.client) else {
             return .nowhere
         }
@@ -140,7 +140,7 @@ package struct NodeRoutes: Sendable {
     private func throughEndpoint(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
         let client = try NodeClient(entry.endpoint, access, replyBytesMax: replyBytesMax)
         let first = try client.status(seconds: endpointTimeoutSeconds)
-        guard entry.identity.mayBeSameCluster(as: ClusterIdentity(first)) else { throw Self.mismatch(first, at: entry.endpoint) }
+        guard entry.identity.mayBeSameCluster(as: ClusterIdentity(first)) else { throw Self.wrongNodeError(first, at: entry.endpoint) }
         guard first.node != target.name else { return Connection(client: client, status: first, route: .throughEndpoint) }
         do throws(QueryError) {
             try client.relay(to: target.name, access, seconds: endpointTimeoutSeconds)
@@ -163,11 +163,11 @@ package struct NodeRoutes: Sendable {
         table.contents.withLock { contents in
             guard contents.entry?.status.node == status.node else { return }
             contents.entry?.status = status
-            contents.entry?.identity.learn(from: ClusterIdentity(status))
+            contents.entry?.identity.addGeneses(from: ClusterIdentity(status))
         }
     }
 
-    private static func mismatch(_ found: StatusDocument, at address: Address) -> QueryError {
+    private static func wrongNodeError(_ found: StatusDocument, at address: Address) -> QueryError {
         QueryError("\(address) leads to another node or cluster now: \(found.node) of \(found.cluster)")
     }
 }

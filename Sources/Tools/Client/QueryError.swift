@@ -33,7 +33,7 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether only different credentials can fix the error.
     package var isAccessDenied: Bool { kind == .certificateRefused || code == .noauth || code == .wrongpass || code == .noperm }
     /// Whether a retry would get the same answer.
-    package var isFinal: Bool { serverReplied && code != .busy && code != .unavailable }
+    package var isPermanent: Bool { serverReplied && code != .busy && code != .unavailable }
     package var reason: String { String(description.trimmingPrefix("ERR ")) }
 
     /// A progress message. It omits the error's code, since the command has not failed.

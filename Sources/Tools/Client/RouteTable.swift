@@ -12,10 +12,10 @@ package final class RouteTable: Sendable {
     /// The node that first answered at the endpoint. Behind a load balancer, others answer there too.
     package struct Entry {
         /// Where the node's advertised address leads from this machine.
-        package enum Advertised { case sameNode, nowhere, otherNode }
+        package enum AdvertisedDestination { case sameNode, nowhere, otherNode }
 
         package let endpoint: Address
-        package let advertised: Advertised
+        package let advertised: AdvertisedDestination
         package var identity: ClusterIdentity
         /// The node's latest report.
         package var status: StatusDocument
@@ -42,5 +42,5 @@ package final class RouteTable: Sendable {
         contents.withLock { $0.idleConnections.removeValue(forKey: target) }.flatMap { $0.isConnected ? $0 : nil }
     }
 
-    package func keep(_ client: NodeClient, to target: Target) { contents.withLock { $0.idleConnections[target] = client } }
+    package func keepIdleConnection(_ client: NodeClient, to target: Target) { contents.withLock { $0.idleConnections[target] = client } }
 }

@@ -18,7 +18,7 @@ package final class TLSRelay {
         guard let address = try? Address(text: access.endpoint) else {
             throw .usage("'\(access.endpoint)' is not an address: write host:port")
         }
-        let context = try Self.testedContext(address, access)
+        let context = try Self.contextAfterTestConnection(address, access)
         let directory = FileManager.default.temporaryDirectory.path + "/decree-\(UUID().uuidString.prefix(8))"
         guard mkdir(directory, 0o700) == 0 else { throw OutputFile.failure("make", directory) }
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -44,7 +44,7 @@ package final class TLSRelay {
     private static func socketPath(in directory: String) -> String { directory + "/relay" }
 
     /// Tests the connection first, since the relay could only close a client's connection without giving a reason.
-    private static func testedContext(_ address: Address, _ access: NodeAccess) throws(ExitFailure) -> NodeClient.TLS? {
+    private static func contextAfterTestConnection(_ address: Address, _ access: NodeAccess) throws(ExitFailure) -> NodeClient.TLS? {
         do throws(QueryError) {
             let client = try NodeClient(address, access)
             _ = try client.ask(["PING"], timeoutSeconds: 5)

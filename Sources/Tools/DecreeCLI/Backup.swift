@@ -22,7 +22,7 @@ struct Backup: ParsableCommand {
 
     @Option(
         help: ArgumentHelp("How far back --follow reaches at least, as in 90m, 24h or 7d. By default 24h.", valueName: "time"),
-        transform: OptionValue.period)
+        transform: OptionValue.secondsRequiringUnit)
     var keep: Int?
 
     @OptionGroup var log: LogOptions

@@ -31,7 +31,7 @@ struct Balance: ParsableCommand {
 
     @Option(
         help: ArgumentHelp("With --apply: keep running, and look again after this time, as in 10m.", valueName: "time"),
-        transform: OptionValue.period)
+        transform: OptionValue.secondsRequiringUnit)
     var every: Int?
 
     @Option(
@@ -52,6 +52,6 @@ struct Balance: ParsableCommand {
         let access = try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? "")
         var balance = BalanceRun(path: config, shardsToSplit: split, nodesToDrain: drain, access: access)
         if let every { try balance.apply(everySeconds: every, waitSeconds: wait) }
-        if apply { try balance.apply(waitSeconds: wait) } else { try balance.advise() }
+        if apply { try balance.apply(waitSeconds: wait) } else { try balance.printAdvice() }
     }
 }

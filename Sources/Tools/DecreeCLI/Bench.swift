@@ -56,7 +56,7 @@ struct BenchRun: ParsableCommand {
     private func measure(_ settings: LoadSettings) throws -> (LoadOutcome, interruption: Int32?) {
         try Server.check(settings.endpoints)
         if fill {
-            let seconds = try settings.filling().runFill(say: printProgress).result.seconds
+            let seconds = try settings.preloadSettings().runPreload(say: printProgress).result.seconds
             printProgress("filled \(counted(settings.keys.count, "key")) in \(Text.seconds(seconds))")
         }
         let control = LoadControl()
@@ -92,7 +92,7 @@ func mappingToExitFailure<Value>(_ body: () throws -> Value) throws -> Value {
     do {
         return try body()
     } catch let failure as BenchFailure {
-        throw failure.isUsage ? ExitFailure.usage(failure.description) : .unavailable(failure.description)
+        throw failure.isUsageError ? ExitFailure.usage(failure.description) : .unavailable(failure.description)
     } catch let error as CocoaError {
         throw ExitFailure.inputOutput("\(error.filePath ?? "a file"): \(error.localizedDescription)")
     }

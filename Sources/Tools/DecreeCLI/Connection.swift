@@ -36,7 +36,7 @@ struct Login: ParsableArguments {
 
     func access(endpoint: String) throws(ExitFailure) -> NodeAccess {
         let user = user ?? Variable.user.text
-        let password = try Secret.inEnvironment(Secret.passwordVariable)
+        let password = try Secret.readEnvironment(Secret.passwordVariable)
         return try encryption.access(endpoint: endpoint, user: user, password: password ?? (user == nil ? nil : ""))
     }
 }

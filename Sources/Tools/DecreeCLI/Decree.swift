@@ -42,14 +42,14 @@ struct Decree: AsyncParsableCommand {
             // A server's output is a log and not a result, so a failure to write it does not fail the command.
             if let failure = StandardOutput.failure, !(command is Serve || command is Demo) { throw failure }
         } catch let failure as ExitFailure {
-            end(with: failure)
+            exitProcess(with: failure)
         } catch {
             guard !(error is ExitCode), exitCode(for: error) == .validationFailure else { exit(withError: error) }
-            end(with: .usage(usageLine(for: error)))
+            exitProcess(with: .usage(usageLine(for: error)))
         }
     }
 
-    private static func end(with failure: ExitFailure) -> Never {
+    private static func exitProcess(with failure: ExitFailure) -> Never {
         LineOutput.standardError.write(LogLine.of(failure))
         LineOutput.standardError.flush()
         Foundation.exit(failure.code)

@@ -34,7 +34,7 @@ struct Export: ParsableCommand {
     func run() throws {
         try log.use()
         try BackupExport(selection.filter, dialect: dialect, includesLibraries: !withoutFunctions).run(
-            from: from, at: instant.point, requiring: completeness.required(selection.filter), to: out)
+            from: from, at: instant.point, requiring: completeness.keysThatMustBeComplete(selection.filter), to: out)
     }
 }
 

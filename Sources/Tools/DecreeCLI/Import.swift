@@ -83,7 +83,7 @@ struct Import: ParsableCommand {
         options.wantsAllPrimaries = allPrimaries
         options.skipsUnsupported = skipUnsupported
         let server: SourceServer? = try SourceServer(
-            url: from, password: try Secret.inEnvironment("DECREE_SOURCE_PASSWORD"), authorityPath: sourceTls,
+            url: from, password: try Secret.readEnvironment("DECREE_SOURCE_PASSWORD"), authorityPath: sourceTls,
             certificate: try sourceCertificate.map { try ClientCertificate(path: $0, keyPath: nil, hasKeyOption: false) })
         let work = try ClusterImport(
             from: server.map { .server($0) } ?? .files(from), into: connection.access, folder: data, waitSeconds: wait, options)

@@ -16,7 +16,7 @@ enum OptionValue {
     static func seconds(_ text: String) throws -> Int { try time(text, in: .seconds, defaultUnit: .seconds) }
 
     /// Parses a time that must have a unit, and returns its seconds. There is no default unit, since `--keep 7` may be meant as days.
-    static func period(_ text: String) throws -> Int {
+    static func secondsRequiringUnit(_ text: String) throws -> Int {
         let count = try time(text, in: .seconds, defaultUnit: nil)
         guard count > 0 else { throw ValidationError("write at least 1s") }
         return count
@@ -34,7 +34,7 @@ enum OptionValue {
     static func instant(_ text: String, of option: String) throws -> UInt64 {
         let now = UInt64(Date().timeIntervalSince1970 * 1000)
         if let age = TimeText.age(text) { return now - min(age, now) }
-        guard let time = TimeText.parse(text) else { throw ValidationError("\(option) \(TimeText.problem(text))") }
+        guard let time = TimeText.parse(text) else { throw ValidationError("\(option) \(TimeText.parseErrorMessage(text))") }
         return time
     }
 }

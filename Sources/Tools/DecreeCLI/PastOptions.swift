@@ -54,7 +54,7 @@ struct CompletenessOptions: ParsableArguments {
     var allowMissingWrites = false
 
     /// Returns the keys for which the source must have all writes up to the selected time. Nil if missing writes are allowed.
-    func required(_ keys: KeyFilter) -> KeyFilter? { allowMissingWrites ? nil : keys }
+    func keysThatMustBeComplete(_ keys: KeyFilter) -> KeyFilter? { allowMissingWrites ? nil : keys }
 }
 
 struct KeyOptions: ParsableArguments {

@@ -77,7 +77,7 @@ struct Restore: ParsableCommand {
         let time = instant.absoluteTime(of: point)
         if let time, yes { printNow("if this is interrupted, run it again with --until \(time)") }
         let restore = try KeyRestore(selection.filter, restoresOnlyMissing: onlyMissing, into: connection.access)
-        let loss = try PastKeys.with(from, at: point, requiring: completeness.required(selection.filter)) { saved in
+        let loss = try PastKeys.with(from, at: point, requiring: completeness.keysThatMustBeComplete(selection.filter)) { saved in
             let plan = try restore.plan(from: saved)
             plan.lines.forEach(printNow)
             guard !plan.isEmpty else { return }
@@ -93,10 +93,11 @@ struct Restore: ParsableCommand {
         guard selection.filter.matchesAllNames else { return try restoreKeys(at: point) }
         guard let data else {
             return try RestoreSource.writeBackup(
-                of: from, point: point, salvages: salvage, requiring: completeness.required(.all), to: out ?? "", configurationPath: config)
+                of: from, point: point, salvages: salvage, requiring: completeness.keysThatMustBeComplete(.all), to: out ?? "",
+                configurationPath: config)
         }
         func prepare(_ paths: [String]) throws -> NodeRestore {
-            let source = try RestoreSource(paths, point: point, salvages: salvage, requiring: completeness.required(.all))
+            let source = try RestoreSource(paths, point: point, salvages: salvage, requiring: completeness.keysThatMustBeComplete(.all))
             let restore = try NodeRestore(source, configurationPath: config, nodeName: node, directory: data)
             if restore.hasOtherNodes, let until = instant.until, let time = instant.absoluteTime(of: point) {
                 throw ExitFailure.usage("'\(until)' would be another instant for each node: give them all --until \(time)")

@@ -64,7 +64,7 @@ struct SingleNodeOptions: ParsableArguments {
         if noPassword { return .open }
         if password != nil { return .password }
         let isOpen = try Variable.noPassword.isOn()
-        guard try Secret.inEnvironment(Secret.passwordVariable) != nil else { return isOpen ? .open : nil }
+        guard try Secret.readEnvironment(Secret.passwordVariable) != nil else { return isOpen ? .open : nil }
         guard !isOpen else { throw .usage("DECREE_NO_PASSWORD does not go with a password: unset one of the two") }
         return .password
     }

@@ -14,7 +14,7 @@ struct ChangeFollower {
     private let writer: ImportWriter
     private let spool: ChangeSpool
     private let snapshotPath: String
-    private let repairs: ExpiryRepair
+    private let expiryRepair: ExpiryRepair
     private var commands: CommandReader
     private var progress = ThrottledProgressLine()
     private var changeCount: Int = 0
@@ -27,8 +27,8 @@ struct ChangeFollower {
         self.writer = writer
         self.spool = spool
         self.snapshotPath = snapshotPath
-        repairs = ExpiryRepair(reader: reader, writer: writer, spool: spool)
-        try repairs.returnToStream()
+        expiryRepair = ExpiryRepair(reader: reader, writer: writer, spool: spool)
+        try expiryRepair.resumeStream()
         commands = CommandReader(
             name: "the source's stream", at: writer.state.done.offset, database: writer.state.database, read: spool.bytes)
     }
@@ -59,16 +59,16 @@ struct ChangeFollower {
         guard let repair = writer.state.repair else { return }
         let end = try Self.end(of: link)
         try follow(link) { $0 >= end }
-        if try !repairs.changedKeys(since: repair, before: commands.offset).isEmpty {
+        if try !expiryRepair.changedKeys(since: repair, before: commands.offset).isEmpty {
             printNow("keys may have expired while the import stood still, so it copies the changed keys again")
-            let taken = try link.server.snapshot(to: snapshotPath) { [writer] _ in try writer.reviewExpiries() }?.1
+            let taken = try link.server.snapshot(to: snapshotPath) { [writer] _ in try writer.postponeDueExpiries() }?.1
             defer { unlink(snapshotPath) }
             guard let taken, let own = writer.state.replication, taken.id == own.id, taken.offset - own.offset >= commands.offset else {
                 throw ExitFailure.unavailable("\(link.server.address) gives no snapshot that fits its changes. Run the command again")
             }
             let offset = taken.offset - own.offset
             try follow(link, before: offset) { $0 >= offset }
-            try repairs.rewrite(try repairs.changedKeys(since: repair, before: offset), from: try SourceFile(snapshotPath))
+            try expiryRepair.rewrite(try expiryRepair.changedKeys(since: repair, before: offset), from: try SourceFile(snapshotPath))
         }
         // If more keys may have expired meanwhile, `repair` stays set, and the repair runs again.
         if writer.state.repair == repair { writer.state.repair = nil }
@@ -122,9 +122,9 @@ struct ChangeFollower {
     }
 
     /// Writes all remaining changes in the spool, without contacting the source.
-    mutating func drain() throws {
+    mutating func writePendingChanges() throws {
         while try writeNextChanges(before: .max) {}
-        guard let repair = writer.state.repair, case let count = try repairs.changedKeys(since: repair, before: .max).count, count > 0
+        guard let repair = writer.state.repair, case let count = try expiryRepair.changedKeys(since: repair, before: .max).count, count > 0
         else { return }
         try reader.refuse(
             "the last changes of \(counted(count, "key"))",

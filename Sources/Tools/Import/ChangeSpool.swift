@@ -9,42 +9,45 @@ import Synchronization
 final class ChangeSpool: Sendable {
     private struct Files {
         /// The stream offset at which each file begins, in ascending order. The last file is open for appending.
-        var starts: [Int]
+        var fileStartOffsets: [Int]
         var descriptor: Int32
         var end: Int
         /// The arrival times of the bytes that are not applied yet, with at most ten entries a second.
-        var arrivals: [(end: Int, time: ContinuousClock.Instant)] = []
+        var arrivalTimes: [(end: Int, time: ContinuousClock.Instant)] = []
     }
 
     private static let fileBytesMax: Int = 32 << 20
-    private static let prefix: String = "changes-"
+    private static let fileNamePrefix: String = "changes-"
 
     private let folder: String
     private let files: Mutex<Files>
     private let appendSignal = DispatchSemaphore(value: 0)
 
-    static func path(_ start: Int, in folder: String) -> String { "\(folder)/\(prefix)\(start)" }
+    static func path(_ start: Int, in folder: String) -> String { "\(folder)/\(fileNamePrefix)\(start)" }
 
     static func originPath(in folder: String) -> String { folder + "/origin.json" }
 
-    static func starts(in folder: String) -> [Int] {
+    static func fileStartOffsets(in folder: String) -> [Int] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
-        return names.filter { $0.hasPrefix(prefix) }.compactMap { Int($0.dropFirst(prefix.count)) }.sorted()
+        return names.filter { $0.hasPrefix(fileNamePrefix) }.compactMap { Int($0.dropFirst(fileNamePrefix.count)) }.sorted()
     }
 
     /// Continues the existing files. If they do not reach `offset`, as after a power loss, they are replaced by an empty file at `offset`.
     init(folder: String, from offset: Int) throws(ExitFailure) {
-        var starts = Self.starts(in: folder)
+        var fileStartOffsets = Self.fileStartOffsets(in: folder)
         var end = 0
-        if let last = starts.last { end = last + (try SourceFile(Self.path(last, in: folder)).byteCount) }
-        if starts.first.map({ $0 > offset }) ?? true || end < offset {
-            for start in starts { unlink(Self.path(start, in: folder)) }
-            starts = [offset]
+        if let last = fileStartOffsets.last { end = last + (try SourceFile(Self.path(last, in: folder)).byteCount) }
+        if fileStartOffsets.first.map({ $0 > offset }) ?? true || end < offset {
+            for start in fileStartOffsets { unlink(Self.path(start, in: folder)) }
+            fileStartOffsets = [offset]
             end = offset
         }
         self.folder = folder
-        files = Mutex(Files(starts: starts, descriptor: try Self.openFile(starts[starts.count - 1], in: folder), end: end))
-        files.withLock { $0.arrivals = [(end, .now)] }
+        files = Mutex(
+            Files(
+                fileStartOffsets: fileStartOffsets, descriptor: try Self.openFile(fileStartOffsets[fileStartOffsets.count - 1], in: folder),
+                end: end))
+        files.withLock { $0.arrivalTimes = [(end, .now)] }
     }
 
     deinit { files.withLock { _ = close($0.descriptor) } }
@@ -69,18 +72,18 @@ final class ChangeSpool: Sendable {
 
     func append(_ bytes: Bytes) throws(ExitFailure) {
         try files.withLock { (files) throws(ExitFailure) in
-            if files.end - files.starts[files.starts.count - 1] >= Self.fileBytesMax {
+            if files.end - files.fileStartOffsets[files.fileStartOffsets.count - 1] >= Self.fileBytesMax {
                 // Sync this file before starting the next, so that a crash can truncate only the last file.
                 guard fsync(files.descriptor) == 0 else { throw OutputFile.failure("sync", folder) }
                 close(exchange(&files.descriptor, with: try Self.openFile(files.end, in: folder)))
-                files.starts.append(files.end)
+                files.fileStartOffsets.append(files.end)
             }
             try OutputFile.write(bytes, to: files.descriptor, named: folder)
             files.end += bytes.count
-            if let last = files.arrivals.last, last.time.duration(to: .now) < .milliseconds(100) {
-                files.arrivals[files.arrivals.count - 1].end = files.end
+            if let last = files.arrivalTimes.last, last.time.duration(to: .now) < .milliseconds(100) {
+                files.arrivalTimes[files.arrivalTimes.count - 1].end = files.end
             } else {
-                files.arrivals.append((files.end, .now))
+                files.arrivalTimes.append((files.end, .now))
             }
         }
         appendSignal.signal()
@@ -94,7 +97,7 @@ final class ChangeSpool: Sendable {
 
     /// Reads up to 1 MiB from `offset`. Empty at the end of the spool.
     func bytes(at offset: Int) throws -> Bytes {
-        let (start, end): (Int?, Int) = files.withLock { ($0.starts.last { $0 <= offset }, $0.end) }
+        let (start, end): (Int?, Int) = files.withLock { ($0.fileStartOffsets.last { $0 <= offset }, $0.end) }
         guard let start, offset < end else { return [] }
         let file = try SourceFile(Self.path(start, in: folder))
         let count = min(start + file.byteCount, end, offset + 1 << 20) - offset
@@ -105,14 +108,16 @@ final class ChangeSpool: Sendable {
     /// How long ago the byte at `offset` arrived.
     func age(of offset: Int) -> Duration {
         files.withLock { files in
-            files.arrivals.removeFirst(files.arrivals.firstIndex { $0.end > offset } ?? files.arrivals.count)
-            return files.arrivals.first?.time.duration(to: .now) ?? .zero
+            files.arrivalTimes.removeFirst(files.arrivalTimes.firstIndex { $0.end > offset } ?? files.arrivalTimes.count)
+            return files.arrivalTimes.first?.time.duration(to: .now) ?? .zero
         }
     }
 
     func removeFiles(before offset: Int) {
         files.withLock { files in
-            while files.starts.count > 1, files.starts[1] <= offset { unlink(Self.path(files.starts.removeFirst(), in: folder)) }
+            while files.fileStartOffsets.count > 1, files.fileStartOffsets[1] <= offset {
+                unlink(Self.path(files.fileStartOffsets.removeFirst(), in: folder))
+            }
         }
     }
 }

@@ -36,7 +36,7 @@ package final class ClusterImport {
 
     /// Checks the source without writing. Returns false if the cluster would refuse any key or command.
     package func plan() throws -> Bool {
-        _ = try survey(try currentFiles().flatMap(\.self), by: reader(isHolding: false, isMerging: options.merges))
+        _ = try survey(try currentFiles().flatMap(\.self), by: reader(holdsExpiryTimes: false, isMerging: options.merges))
         printNow(refusedCount == 0 ? "cluster \(target.cluster.name) can take all of it" : "the cluster can't take \(refusedCount) of them")
         return refusedCount == 0
     }
@@ -45,7 +45,7 @@ package final class ClusterImport {
     package func check() throws -> Bool {
         let comparison = ImportComparison(target, allowsOtherKeys: options.merges)
         let isSame = try comparison.run(try currentFiles())
-        guard comparison.isUnfinished else { return isSame }
+        guard comparison.hasUnfinishedImport else { return isSame }
         printNow("an import has not been cut over: its markers are there, and keys may not expire until --cut-over has ended")
         return isSame && ImportFolder.isInUse(folderPath)
     }
@@ -95,15 +95,16 @@ package final class ClusterImport {
             return taken
         }
         // Without `PSYNC` the server gets scanned. If it is the target cluster itself, that would overwrite keys with older values.
-        guard !target.includes(server) else {
+        guard !target.isNodeOfCluster(server) else {
             throw ExitFailure.usage("--from: \(server.address) leads to the same cluster as --endpoint. Name the server of Redis")
         }
         return nil
     }
 
     /// Creates a reader. Its closure captures `self` unowned to avoid a cycle through the writer. No reader outlives the import.
-    private func reader(isHolding: Bool, isMerging: Bool) -> ImportReader {
-        ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldExpiryTimes(isHolding: isHolding)) { [unowned self] in
+    private func reader(holdsExpiryTimes: Bool, isMerging: Bool) -> ImportReader {
+        ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldExpiryTimes(holdsExpiryTimes: holdsExpiryTimes)) {
+            [unowned self] in
             try refuse($0, $1)
         }
     }
@@ -138,7 +139,7 @@ package final class ClusterImport {
         if try !folder.tryToLock() {
             guard options.cutsOver else { throw ExitFailure.unavailable("another import is using \(folderPath)") }
             if case .server(let server) = source, !options.isWithoutSource, let state = try folder.readState() {
-                try SourceHistory(named: server, state: state).checkRunningImport()
+                try SourceHistory(commandLineServer: server, state: state).checkRunningImport()
             }
             printNow("waits for the running import to cut over")
             try folder.requestCutOver()
@@ -171,7 +172,7 @@ package final class ClusterImport {
     /// Runs the import of one source. Returns the primaries of its Redis Cluster that are not cut over yet.
     private func run(from state: ImportState?, _ folder: ImportFolder) throws -> [SlotOwnership.Primary] {
         switch source {
-        case .files(let path): try load(try SourceFile.all(at: path), state, folder)
+        case .files(let path): try importFiles(try SourceFile.all(at: path), state, folder)
         case .server(let server): try importFromServer(server, state, folder)
         }
         let missing = try writer.map(ImportCleanup(target: target).finish) ?? []
@@ -199,7 +200,7 @@ package final class ClusterImport {
             phase: options.flushes ? .flushing : .writing)
     }
 
-    private func begin(_ state: ImportState, _ folder: ImportFolder, _ reader: ImportReader) throws -> ImportWriter {
+    private func beginImport(_ state: ImportState, _ folder: ImportFolder, _ reader: ImportReader) throws -> ImportWriter {
         guard refusedCount == 0 || options.skipsUnsupported || state.done > ImportPosition() else {
             throw ExitFailure.configuration(
                 "the cluster can't take \(counted(refusedCount, "key or command", plural: "keys or commands")), so nothing was written. --skip-unsupported leaves them out"
@@ -216,7 +217,7 @@ package final class ClusterImport {
             try writer.save()
         }
         do {
-            if writer.state.phase == .writing { try writer.claimBand() }
+            if writer.state.phase == .writing { try writer.claimExpiryBand() }
         } catch let refusal as ExitFailure where !refusal.isUnavailable && state.layouts.isEmpty {
             // Nothing has been written, so remove the folder. The next run is then free to use different options.
             folder.remove()
@@ -230,12 +231,12 @@ package final class ClusterImport {
         files.map { "\(URL(fileURLWithPath: $0.name).lastPathComponent) (\($0.identity))" }.joined(separator: ", ")
     }
 
-    private func load(_ files: [SourceFile], _ earlier: ImportState?, _ folder: ImportFolder) throws {
+    private func importFiles(_ files: [SourceFile], _ earlier: ImportState?, _ folder: ImportFolder) throws {
         let name = Self.name(of: files)
         let state = try validatedState(earlier, source: name)
-        let surveys = try survey(files, by: reader(isHolding: false, isMerging: state.isMerging))
-        let reader = reader(isHolding: surveys.contains { $0.commandCount > 0 }, isMerging: state.isMerging)
-        let writer = try begin(state, folder, reader)
+        let surveys = try survey(files, by: reader(holdsExpiryTimes: false, isMerging: state.isMerging))
+        let reader = reader(holdsExpiryTimes: surveys.contains { $0.commandCount > 0 }, isMerging: state.isMerging)
+        let writer = try beginImport(state, folder, reader)
         if writer.state.phase == .writing { try copy(files, surveys, reader, writer) }
     }
 
@@ -251,8 +252,8 @@ package final class ClusterImport {
     }
 
     /// Returns `state` with `server` as its source, if `server` has the old source's replication history or its Redis Cluster slots.
-    private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
-        guard member != nil else { return try SourceHistory(named: server, state: state).stateWithAdoptedSource() }
+    private func stateWithSource(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
+        guard member != nil else { return try SourceHistory(commandLineServer: server, state: state).stateWithAdoptedSource() }
         var adopted = state
         if !state.hasSource(server.address.description) { adopted.promotedSource = server.address.description }
         return adopted
@@ -278,16 +279,16 @@ package final class ClusterImport {
     }
 
     private func importFromServer(_ server: SourceServer, _ earlier: ImportState?, _ folder: ImportFolder) throws {
-        var state = try validatedState(try earlier.map { try adopting(server, $0) }, source: server.address.description)
-        let start = earlier == nil ? ScanFollower.Start(server) : nil
+        var state = try validatedState(try earlier.map { try stateWithSource(server, $0) }, source: server.address.description)
+        let start = earlier == nil ? ScanFollower.ScanStart(server) : nil
         let stream = earlier == nil ? try fetch(from: server, for: &state, folder) : nil
-        let reader = reader(isHolding: state.scanCount == nil, isMerging: state.isMerging)
+        let reader = reader(holdsExpiryTimes: state.scanCount == nil, isMerging: state.isMerging)
         guard state.phase == .flushing || state.phase == .writing else {
-            _ = try begin(state, folder, reader)
+            _ = try beginImport(state, folder, reader)
             return
         }
         let cutOver = CutOver(isOnCommandLine: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
-        let current = options.isWithoutSource || member != nil ? server : SourceHistory(named: server, state: state).current
+        let current = options.isWithoutSource || member != nil ? server : SourceHistory(commandLineServer: server, state: state).current
         let writer: ImportWriter
         if state.scanCount == nil, let replication = state.replication {
             let offset = state.done.part < ChangeFollower.firstPart ? 0 : state.repair?.offset ?? state.done.offset
@@ -295,13 +296,13 @@ package final class ClusterImport {
             let link = options.isWithoutSource ? nil : ReplicaLink(current, replication, spool: spool, stream: stream)
             writer = try copySnapshot(of: current, state, folder, reader)
             var follower = try ChangeFollower(reader, writer, spool, snapshotPath: folder.snapshotPath)
-            guard let link else { return try follower.drain() }
+            guard let link else { return try follower.writePendingChanges() }
             try follower.follow(link, cutOver)
             if writer.state.share == nil { try checkMigrations(of: link.server, writer.state) }
         } else {
             writer = try copySnapshot(of: current, state, folder, reader)
             let follower = ScanFollower(server: current, folder: folder, reader: reader, writer: writer)
-            try follower.drain()
+            try follower.writePendingChanges()
             guard !options.isWithoutSource else { return }
             try follower.follow(cutOver, first: start)
             if writer.state.share == nil { try checkMigrations(of: current, writer.state) }
@@ -314,7 +315,7 @@ package final class ClusterImport {
         let isCopied = state.done.part >= ChangeFollower.firstPart
         let files = isCopied ? [] : [try SourceFile(folder.snapshotPath)]
         let surveys = isCopied ? [] : try survey(files, by: reader)
-        let writer = try begin(state, folder, reader)
+        let writer = try beginImport(state, folder, reader)
         if !isCopied {
             try copy(files, surveys, reader, writer)
             writer.state.repair?.database = files[0].replicationDatabase

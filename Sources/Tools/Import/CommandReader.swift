@@ -20,12 +20,12 @@ struct CommandReader {
     private var buffer: Bytes = []
     private var start: Int = 0
     /// The stream offset of `start`, and the database that is selected there.
-    private var scanned: (offset: Int, database: Int64)
+    private var scanPosition: (offset: Int, database: Int64)
     private var scanner: RequestScanner
     private var transaction: [Command]?
 
     init(name: String, at offset: Int, database: Int64 = 0, read: @escaping (Int) throws -> Bytes) {
-        (self.name, self.offset, self.database, self.read, scanned) = (name, offset, database, read, (offset, database))
+        (self.name, self.offset, self.database, self.read, scanPosition) = (name, offset, database, read, (offset, database))
         var limits = RequestScanner.Limits()
         limits.requestBytesMax = 1 << 30
         limits.argumentsMax = 1 << 30
@@ -34,7 +34,7 @@ struct CommandReader {
 
     /// Returns the next command, or all commands of the next transaction. Nil if it is not complete yet.
     mutating func next() throws -> [Command]? {
-        while case let begin = scanned.offset, let words = try nextWords() {
+        while case let begin = scanPosition.offset, let words = try nextWords() {
             var ready: [Command] = []
             switch words.first?.uppercasedText {
             case nil, "PING", "REPLCONF": break
@@ -42,13 +42,13 @@ struct CommandReader {
             case "EXEC": ready = transaction.take() ?? []
             case "SELECT":
                 guard words.count == 2, let number = words[1].integer else { throw damageFailure(at: begin, "SELECT has no number") }
-                scanned.database = number
+                scanPosition.database = number
             default:
-                let command = Command(offset: begin, database: scanned.database, words: words)
+                let command = Command(offset: begin, database: scanPosition.database, words: words)
                 if transaction?.append(command) == nil { ready = [command] }
             }
             guard transaction == nil else { continue }
-            (offset, database) = scanned
+            (offset, database) = scanPosition
             return ready
         }
         return nil
@@ -58,16 +58,16 @@ struct CommandReader {
     private mutating func nextWords() throws -> [Bytes]? {
         while true {
             if start < buffer.count {
-                guard "*#\n".utf8.contains(buffer[start]) else { throw damageFailure(at: scanned.offset, "no command begins there") }
+                guard "*#\n".utf8.contains(buffer[start]) else { throw damageFailure(at: scanPosition.offset, "no command begins there") }
                 if let words = try scan() {
                     let isAnnotation = buffer[start] == UInt8(ascii: "#")
                     start += scanner.position
-                    scanned.offset += scanner.position
+                    scanPosition.offset += scanner.position
                     scanner.reset()
                     return isAnnotation ? [] : words
                 }
             }
-            let more = try read(scanned.offset + buffer.count - start)
+            let more = try read(scanPosition.offset + buffer.count - start)
             guard !more.isEmpty else { return nil }
             if start > 0 {
                 buffer = Bytes(buffer[start...])
@@ -79,7 +79,7 @@ struct CommandReader {
 
     private mutating func scan() throws -> [Bytes]? {
         do { return try Self.scan(buffer[start...], &scanner) } catch {
-            throw damageFailure(at: scanned.offset, (error as? ProtocolError)?.text ?? "\(error)")
+            throw damageFailure(at: scanPosition.offset, (error as? ProtocolError)?.text ?? "\(error)")
         }
     }
 

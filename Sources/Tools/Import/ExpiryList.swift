@@ -29,17 +29,17 @@ package final class ExpiryList {
     /// How long before a key would expire the import postpones (holds) its expiry time.
     private static let holdAheadMilliseconds: Int64 = 300_000
     /// How far a shard's time may be ahead of a node's clock.
-    private static let skewMilliseconds: Int64 = 60_000
-    private static let reviewMilliseconds: Int64 = 10_000
+    private static let clockSkewMillisecondsMax: Int64 = 60_000
+    private static let recheckDelayMilliseconds: Int64 = 10_000
 
     /// Whether the list has every key whose expiry time is held (postponed).
-    package private(set) var isComplete: Bool = true
+    package private(set) var hasAllHeldKeys: Bool = true
     private let path: String
     private let band: Range<Int64>
     private let keyCountRange: Range<Int>
     private var entries: [Key: Entry] = [:]
     private var firstExpiry: Int64 = .max
-    private var unsaved = ByteWriter()
+    private var unsavedRecords = ByteWriter()
     private var recordCount: Int = 0
 
     /// Opens or creates the list. While its key count is outside `keyCountRange`, all expiry times are held: a few keys are quick to
@@ -58,15 +58,15 @@ package final class ExpiryList {
                 while let (key, entry) = try? Self.readRecord(&reader) { entries[key] = entry == Entry() ? nil : entry }
             }
         }
-        endReview()
-        try rewrite()
+        recomputeFirstExpiry()
+        try compactFile()
     }
 
     package var heldKeys: [Key] { entries.compactMap { $1.isHeld ? $0 : nil } }
     package var keysWithHeldFields: [Key] { entries.compactMap { $1.hasHeldFields ? $0 : nil } }
 
     /// Whether a key may have expired in the cluster.
-    package func mayHaveExpiredKeys(at now: Int64) -> Bool { firstExpiry <= now + Self.skewMilliseconds }
+    package func mayHaveExpiredKeys(at now: Int64) -> Bool { firstExpiry <= now + Self.clockSkewMillisecondsMax }
 
     // MARK: - Requests
 
@@ -84,7 +84,7 @@ package final class ExpiryList {
             for case let entry? in keys.map({ entries[$0] }) { joined.add(entry) }
             for key in keys { set(joined, for: key) }
         // A script may copy a held time to any key, so the list can no longer be complete.
-        case "EVAL", "EVALSHA": isComplete = false
+        case "EVAL", "EVALSHA": hasAllHeldKeys = false
         default: break
         }
     }
@@ -93,14 +93,14 @@ package final class ExpiryList {
         guard let held = word.integer, band ~= held else { return }
         let time = held - band.lowerBound
         guard time > now + Self.holdAheadMilliseconds, keyCountRange ~= entries.count else {
-            return add(Entry(reviewAt: time + Self.reviewMilliseconds, isHeld: true), to: key)
+            return add(Entry(reviewAt: time + Self.recheckDelayMilliseconds, isHeld: true), to: key)
         }
         word = Bytes(word: time)
         add(Entry(expiresAt: time), to: key)
     }
 
     private func add(_ addition: Entry, to key: Key) {
-        guard var entry = entries[key] ?? (entries.count < keyCountRange.upperBound ? Entry() : nil) else { return isComplete = false }
+        guard var entry = entries[key] ?? (entries.count < keyCountRange.upperBound ? Entry() : nil) else { return hasAllHeldKeys = false }
         entry.add(addition)
         set(entry, for: key)
     }
@@ -108,23 +108,23 @@ package final class ExpiryList {
     // MARK: - Reviews
 
     /// Returns the keys whose expiry times must be read from the cluster now, because they expire soon or are due for a check.
-    package func dueKeys(at now: Int64) -> [Key] {
+    package func keysToCheck(at now: Int64) -> [Key] {
         entries.compactMap { $1.expiresAt <= now + Self.holdAheadMilliseconds || $1.reviewAt <= now ? $0 : nil }
     }
 
     /// Marks a key as held if it expires soon. `time` is its `PEXPIRETIME`. Returns the postponed expiry time to write after `save`, or nil
     /// if the key does not expire soon.
-    package func hold(_ key: Key, expiringAt time: Int64, at now: Int64) -> Int64? {
+    package func holdExpiry(_ key: Key, expiringAt time: Int64, at now: Int64) -> Int64? {
         guard time > 0, time <= now + Self.holdAheadMilliseconds else { return nil }
         add(Entry(isHeld: true), to: key)
         return time + band.lowerBound
     }
 
     /// Updates a key's entry from `time`, its `PEXPIRETIME` in the cluster. Call this only while no request is in flight.
-    package func review(_ key: Key, expiringAt time: Int64, at now: Int64) {
+    package func updateEntry(_ key: Key, expiringAt time: Int64, at now: Int64) {
         var entry = Entry()
         if band ~= time {
-            entry = Entry(reviewAt: max(time - band.lowerBound, now) + Self.reviewMilliseconds, isHeld: true)
+            entry = Entry(reviewAt: max(time - band.lowerBound, now) + Self.recheckDelayMilliseconds, isHeld: true)
         } else if time > 0 {
             entry.expiresAt = time
         }
@@ -134,7 +134,7 @@ package final class ExpiryList {
         set(entry, for: key)
     }
 
-    package func endReview() { firstExpiry = entries.values.reduce(.max) { min($0, $1.expiresAt) } }
+    package func recomputeFirstExpiry() { firstExpiry = entries.values.reduce(.max) { min($0, $1.expiresAt) } }
 
     // MARK: - The file
 
@@ -146,11 +146,11 @@ package final class ExpiryList {
     }
 
     private func append(_ key: Key, _ entry: Entry) {
-        unsaved.write(counted: key)
-        unsaved.write(entry.expiresAt)
-        unsaved.write(entry.reviewAt)
-        unsaved.write(flag: entry.isHeld)
-        unsaved.write(flag: entry.hasHeldFields)
+        unsavedRecords.write(counted: key)
+        unsavedRecords.write(entry.expiresAt)
+        unsavedRecords.write(entry.reviewAt)
+        unsavedRecords.write(flag: entry.isHeld)
+        unsavedRecords.write(flag: entry.hasHeldFields)
         recordCount += 1
     }
 
@@ -163,21 +163,21 @@ package final class ExpiryList {
     }
 
     package func save() throws {
-        guard unsaved.count > 0 else { return }
-        guard recordCount < 2 * entries.count + 100_000 else { return try rewrite() }
+        guard unsavedRecords.count > 0 else { return }
+        guard recordCount < 2 * entries.count + 100_000 else { return try compactFile() }
         let descriptor = open(path, O_WRONLY | O_APPEND | O_CLOEXEC)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
         defer { close(descriptor) }
-        try OutputFile.write(exchange(&unsaved, with: ByteWriter()).bytes, to: descriptor, named: path)
+        try OutputFile.write(exchange(&unsavedRecords, with: ByteWriter()).bytes, to: descriptor, named: path)
         guard fdatasync(descriptor) == 0 else { throw OutputFile.failure("sync", path) }
     }
 
-    private func rewrite() throws {
-        unsaved = ByteWriter()
+    private func compactFile() throws {
+        unsavedRecords = ByteWriter()
         recordCount = 0
         for (key, entry) in entries { append(key, entry) }
         let file = try OutputFile(path, mode: 0o600)
-        try file.write(exchange(&unsaved, with: ByteWriter()).bytes)
+        try file.write(exchange(&unsavedRecords, with: ByteWriter()).bytes)
         try file.finish()
     }
 }

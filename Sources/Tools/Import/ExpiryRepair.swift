@@ -12,7 +12,7 @@ struct ExpiryRepair {
 
     /// The keys that the stream changes between the repair's offset and `end`. Deletions need no repair, and are left out.
     func changedKeys(since repair: ImportState.Repair, before end: Int) throws -> Set<Key> {
-        let silent = ImportReader(limits: reader.limits, times: HeldExpiryTimes(isHolding: false)) { _, _ in }
+        let silent = ImportReader(limits: reader.limits, times: HeldExpiryTimes(holdsExpiryTimes: false)) { _, _ in }
         var commands = CommandReader(
             name: "the source's stream", at: repair.offset, database: repair.database, read: spool.bytes)
         var keys: Set<Key> = []
@@ -42,16 +42,16 @@ struct ExpiryRepair {
             guard case .key(let key) = item else { return }
             guard let database = try? ImportLimits.database(key.database), keys.contains(database.stored(key.name)) else {
                 _ = try file.readValue(of: key) { _ in }
-                return try writer.reviewExpiries()
+                return try writer.postponeDueExpiries()
             }
             try reader.read(key, from: &file, replaces: false) { try send($0, in: database) }
         }
         try writer.flush()
-        try returnToStream()
+        try resumeStream()
     }
 
     /// Makes the writer continue with the replication stream after a finished or interrupted `rewrite`, in a new `ImportPosition.part`.
-    func returnToStream() throws {
+    func resumeStream() throws {
         guard let database = writer.state.repair?.streamDatabase else { return }
         writer.state.repair?.streamDatabase = nil
         try writer.recordProgress(ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset), database: database)

@@ -16,10 +16,10 @@ final class ExpiryWatch {
     init(_ list: ExpiryList, _ target: ImportTarget) throws {
         self.list = list
         self.target = target
-        try readClock()
+        try readNodeClock()
     }
 
-    private func readClock() throws {
+    private func readNodeClock() throws {
         let seconds = try target.ask([[Bytes(word: "TIME")]], in: .first)[0].items.first?.bulk?.integer
         if let seconds, 0..<1 << 40 ~= seconds { nodeClockLeadMilliseconds = seconds * 1000 - ValueComparison.now }
     }
@@ -32,7 +32,7 @@ final class ExpiryWatch {
             list.recordExpiry(&requests[index].words, keys: keys, at: now)
         }
         try list.save()
-        guard !list.isComplete, writer.state.listsAllHeldKeys == true else { return }
+        guard !list.hasAllHeldKeys, writer.state.listsAllHeldKeys == true else { return }
         writer.state.listsAllHeldKeys = false
         try writer.save()
     }
@@ -51,9 +51,11 @@ final class ExpiryWatch {
     /// Postpones the expiry of the keys that are about to expire. Call this only while no request is in flight.
     func postponeDueExpiries(for writer: ImportWriter) throws {
         guard try checkForExpiredKeys(of: writer) || reviewAt <= .now else { return }
-        try readClock()
-        try ImportTarget.forEachPage(of: list.dueKeys(at: now)) { names, database in try postponeDueExpiries(names, in: database, writer) }
-        list.endReview()
+        try readNodeClock()
+        try ImportTarget.forEachPage(of: list.keysToCheck(at: now)) { names, database in
+            try postponeDueExpiries(names, in: database, writer)
+        }
+        list.recomputeFirstExpiry()
         try list.save()
         reviewAt = .now + Self.reviewInterval
     }
@@ -68,7 +70,7 @@ final class ExpiryWatch {
         let now = now
         var requests: [ImportRequest] = []
         for (index, name) in names.enumerated() {
-            guard let held = list.hold(database.stored(name), expiringAt: times[index], at: now) else { continue }
+            guard let held = list.holdExpiry(database.stored(name), expiringAt: times[index], at: now) else { continue }
             times[index] = held
             let words = [Bytes(word: "PEXPIREAT"), name, Bytes(word: held)]
             requests.append(ImportRequest(position: .idempotent, database: database, words: words, key: name))
@@ -76,6 +78,6 @@ final class ExpiryWatch {
         try list.save()
         try writer.write(requests)
         try checkForExpiredKeys(of: writer)
-        for (name, time) in zip(names, times) { list.review(database.stored(name), expiringAt: time, at: now) }
+        for (name, time) in zip(names, times) { list.updateEntry(database.stored(name), expiringAt: time, at: now) }
     }
 }

@@ -9,13 +9,13 @@ struct HeldExpiryRelease {
     let target: ImportTarget
     let band: Range<Int64>
     /// The other imports whose keys still have held (postponed) expiry times in the same band.
-    let others: [ImportClaims.Claim]
+    let otherImports: [ImportClaims.Claim]
     let includesFields: Bool
 
     private static let keysPerScriptMax: Int = 250
     /// The most bytes of strings per script call, since the script's log entry has a hash of each string that it uses.
     private static let bytesPerScriptMax: Int64 = 1 << 20
-    private var released: String {
+    private var releasedTimeExpression: String {
         """
         local function released(time)
           if time >= \(band.lowerBound) and time < \(band.upperBound) then
@@ -25,14 +25,14 @@ struct HeldExpiryRelease {
 
         """
     }
-    private static let keysScript: String = """
+    private static let releaseKeysScript: String = """
         for _, key in ipairs(KEYS) do
           local time = released(redis.call('PEXPIRETIME', key))
           if time then redis.call('PEXPIREAT', key, time) end
         end
         """
     /// A script that restores the true expiry times of the fields in one `HSCAN` page. It takes a cursor, and returns the next one.
-    private static let fieldsScript: String = """
+    private static let releaseFieldsScript: String = """
         if redis.call('TYPE', KEYS[1]).ok ~= 'hash' then return '0' end
         local page = redis.call('HSCAN', KEYS[1], ARGV[1], 'COUNT', 200, 'NOVALUES')
         for _, field in ipairs(page[2]) do
@@ -65,12 +65,12 @@ struct HeldExpiryRelease {
     private func releaseFields(_ keys: [Bytes], in database: Database) throws {
         var cursors: [(key: Bytes, cursor: Bytes)] = try hashesThatMayHoldFields(keys, in: database).map { ($0, Bytes(word: 0)) }
         while !cursors.isEmpty {
-            let replies = try run(Self.fieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
+            let replies = try run(Self.releaseFieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
             cursors = zip(cursors, replies).map { ($0.key, $1.bulk ?? Bytes(word: 0)) }.filter { $0.cursor != Bytes(word: 0) }
         }
     }
 
-    private func belongsToThisImport(_ key: Bytes) -> Bool { !others.contains { $0.covers(key) } }
+    private func belongsToThisImport(_ key: Bytes) -> Bool { !otherImports.contains { $0.ownsKey(key) } }
 
     /// Whether an expiry time lies in this import's band of held times. True for an error reply, so that the script checks the key.
     private func isHeld(_ time: Reply) -> Bool { if case .integer(let time) = time { band ~= time } else { true } }
@@ -95,7 +95,7 @@ struct HeldExpiryRelease {
 
     private func release(_ keys: [Bytes], in database: Database) throws {
         let lengths = try target.ask(keys.map { [Bytes(word: "STRLEN"), $0] }, in: database)
-        _ = try run(Self.keysScript, in: database) {
+        _ = try run(Self.releaseKeysScript, in: database) {
             Dictionary(grouping: zip(keys, lengths)) { target.cluster.ordinal(owning: database.stored($0.0)) }.values
                 .flatMap(Self.batches).map { [Bytes(word: $0.count)] + $0 }
         }
@@ -119,7 +119,7 @@ struct HeldExpiryRelease {
     private func run(_ script: String, in database: Database, calls: () -> [[Bytes]]) throws -> [Reply] {
         try target.retrying { _ in
             let replies: [Reply] = try target.attempt(
-                calls().map { [Bytes(word: "EVAL"), Bytes(word: released + script)] + $0 }, in: database)
+                calls().map { [Bytes(word: "EVAL"), Bytes(word: releasedTimeExpression + script)] + $0 }, in: database)
             if let error = replies.lazy.compactMap(\.errorText).first { throw QueryError(reply: error) }
             return replies
         }

@@ -29,18 +29,18 @@ final class HeldExpiryTimes {
         end
         """
 
-    let isHolding: Bool
+    let holdsExpiryTimes: Bool
     var band: Range<Int64> = HeldExpiryTimes.bands[0]
     /// Whether some hash field expires after the year 2109. Its time was not shifted, so it wrongly compares as earlier than held times.
     var hasLateFields: Bool = false
     private(set) var hasHeldKeys: Bool = false
     private(set) var hasHeldFields: Bool = false
 
-    init(isHolding: Bool) { self.isHolding = isHolding }
+    init(holdsExpiryTimes: Bool) { self.holdsExpiryTimes = holdsExpiryTimes }
 
     /// Returns the argument to write for `time`, shifted into the band if times are held. Both are in milliseconds since 1970.
     func expiryArgument(_ time: Int64, isForField: Bool = false) -> Bytes {
-        guard isHolding else { return Bytes(word: max(time, 1)) }
+        guard holdsExpiryTimes else { return Bytes(word: max(time, 1)) }
         guard time < band.count else {
             if isForField, time < Self.range.upperBound { hasLateFields = true }
             // Clamp an unshifted time that falls into the range of held times, so that it is not mistaken for a held time.
@@ -50,5 +50,5 @@ final class HeldExpiryTimes {
         return Bytes(word: max(time, 1) + band.lowerBound)
     }
 
-    static func released(_ time: Int64) -> Int64 { range ~= time ? (time - range.lowerBound) % bandWidth : time }
+    static func trueTime(_ time: Int64) -> Int64 { range ~= time ? (time - range.lowerBound) % bandWidth : time }
 }

@@ -23,7 +23,7 @@ struct ImportClaims {
         /// The import's phase. A finished import keeps its claim until all primaries of its Redis Cluster are imported.
         var phase: ImportState.Phase = .writing
 
-        func covers(_ key: Bytes) -> Bool {
+        func ownsKey(_ key: Bytes) -> Bool {
             guard let slots else { return true }
             let slot = HashSlot.of(key)
             return slots.contains { $0 ~= slot }
@@ -32,10 +32,10 @@ struct ImportClaims {
         func isInCluster(of share: SlotOwnership?) -> Bool { share?.nodes.contains { $0 == node } ?? false }
     }
 
-    private static let name = Bytes(word: ImportWriter.markerName + "claims")
+    private static let name = Bytes(word: ImportWriter.markerKeyPrefix + "claims")
     /// A script that replaces the claims if they are unchanged. Its key is a list of chunks of JSON, since the cluster may accept only
     /// short values. The arguments are the number of old chunks, the old chunks and the new ones.
-    private static let compareAndSet: String = """
+    private static let compareAndSetScript: String = """
         local last = 1 + tonumber(ARGV[1])
         if table.concat(redis.call('LRANGE', KEYS[1], 0, -1)) ~= table.concat(ARGV, '', 2, last) then return 0 end
         redis.call('DEL', KEYS[1])
@@ -58,11 +58,11 @@ struct ImportClaims {
         self.key = keys[replies.firstIndex(of: .integer(1)) ?? 0]
     }
 
-    func all() throws -> [Claim] { try change { $0 } }
+    func all() throws -> [Claim] { try updateClaims { $0 } }
 
     /// Adds the import to the list unless it is there already. Returns its band: the range into which it shifts expiry times.
     func claim(for state: ImportState) throws -> Range<Int64> {
-        try change { claims in
+        try updateClaims { claims in
             if let own = claims.first(where: { $0.id == state.id }) { return own.band }
             claims.removeAll { $0.phase == .finished && $0.isInCluster(of: state.share) && $0.slots == state.share?.slots }
             for other in claims { try Self.requireNoConflict(state, beside: other) }
@@ -102,7 +102,7 @@ struct ImportClaims {
 
     /// Marks the import as finishing. Returns the other imports that still hold times in the band.
     func beginRelease(of id: String, in band: Range<Int64>) throws -> [Claim] {
-        try change { claims in
+        try updateClaims { claims in
             if let own = claims.firstIndex(where: { $0.id == id }) { claims[own].phase = .finishing }
             return claims.filter { $0.phase == .writing && $0.band.overlaps(band) }
         }
@@ -110,7 +110,7 @@ struct ImportClaims {
 
     /// Marks the import as finished. Returns the primaries of the source's Redis Cluster that have no finished import.
     func finish(_ state: ImportState) throws -> [SlotOwnership.Primary] {
-        try change { claims in
+        try updateClaims { claims in
             guard let own = claims.firstIndex(where: { $0.id == state.id }) else { return [] }
             claims[own].phase = .finished
             let finished = claims.filter { $0.id == state.id || $0.phase == .finished && $0.isInCluster(of: state.share) }
@@ -122,11 +122,11 @@ struct ImportClaims {
         }
     }
 
-    func remove(_ id: String) throws { try change { claims in claims.removeAll { $0.id == id } } }
+    func remove(_ id: String) throws { try updateClaims { claims in claims.removeAll { $0.id == id } } }
 
     /// Updates the claims by compare-and-set. `body` runs again if another import changed them first, or if a reply is lost. After a lost
     /// reply, `body` may see its own earlier change.
-    private func change<Value>(_ body: (inout [Claim]) throws -> Value) throws -> Value {
+    private func updateClaims<Value>(_ body: (inout [Claim]) throws -> Value) throws -> Value {
         Self.updateLock.lock()
         defer { Self.updateLock.unlock() }
         return try target.retrying { _ in
@@ -140,7 +140,7 @@ struct ImportClaims {
             let text = claims.isEmpty ? [] : Bytes(try JSONEncoder().encode(claims))
             let length = max(target.parser.valueBytesMax, 1)
             let new = stride(from: 0, to: text.count, by: length).map { Bytes(text[$0...].prefix(length)) }
-            let words = [Bytes(word: "EVAL"), Bytes(word: Self.compareAndSet), Bytes(word: 1), key, Bytes(word: old.count)]
+            let words = [Bytes(word: "EVAL"), Bytes(word: Self.compareAndSetScript), Bytes(word: 1), key, Bytes(word: old.count)]
             let reply = try target.attempt([words + old + new], in: .first)[0]
             guard reply == .integer(1) else { throw QueryError(reply: reply.errorText ?? "another import has begun or ended") }
             return value

@@ -18,7 +18,7 @@ struct ImportCleanup {
             if let band = writer.state.heldRange {
                 printNow("the cluster has all data\(writer.state.isMerging ? " of this source" : ""). Its TTLs are being set")
                 let list = writer.state.listsAllHeldKeys == true ? writer.expiryWatch?.list : nil
-                try release(band, of: writer.state.id, claims, list, includesFields: writer.state.holdsFields)
+                try releaseExpiryTimes(band, of: writer.state.id, claims, list, includesFields: writer.state.holdsFields)
             }
             writer.state.phase = .finished
             try writer.save()
@@ -47,24 +47,26 @@ struct ImportCleanup {
     }
 
     private func abandon(_ id: String, holding band: Range<Int64>?, _ claims: ImportClaims) throws {
-        let name = Bytes(word: "\(ImportWriter.markerName)\(id):")
+        let name = Bytes(word: "\(ImportWriter.markerKeyPrefix)\(id):")
         for (database, _) in try target.keyCountsByDatabase() {
             try target.forEachPageOfKeys(in: database) { keys in
                 let markers = keys.filter { $0.firstRange(of: name) != nil }
                 _ = try target.ask(markers.map { [Bytes(word: "DEL"), $0] }, in: database)
             }
         }
-        if let band { try release(band, of: id, claims, nil, includesFields: true) }
+        if let band { try releaseExpiryTimes(band, of: id, claims, nil, includesFields: true) }
         try claims.remove(id)
     }
 
-    private func release(_ band: Range<Int64>, of id: String, _ claims: ImportClaims, _ list: ExpiryList?, includesFields: Bool) throws {
-        let others = try claims.beginRelease(of: id, in: band)
-        if let other = others.first(where: { $0.slots == nil || $0.band != band }) {
+    private func releaseExpiryTimes(_ band: Range<Int64>, of id: String, _ claims: ImportClaims, _ list: ExpiryList?, includesFields: Bool)
+        throws
+    {
+        let otherImports = try claims.beginRelease(of: id, in: band)
+        if let other = otherImports.first(where: { $0.slots == nil || $0.band != band }) {
             throw ExitFailure.unavailable("the TTLs can't be told from those of the import of \(other.source): end that one first")
         }
         var progress = ThrottledProgressLine()
-        try HeldExpiryRelease(target: target, band: band, others: others, includesFields: includesFields).run(list) {
+        try HeldExpiryRelease(target: target, band: band, otherImports: otherImports, includesFields: includesFields).run(list) {
             progress.print("has looked at the TTLs of \(counted($0, "key"))")
         }
     }

@@ -8,30 +8,30 @@ import DecreeRows
 
 /// `decree import --check`: compares a snapshot with the cluster, key by key and element by element.
 final class ImportComparison {
-    private struct PendingQuestion {
+    private struct PendingCheck {
         let key: RDBFileReader.Key
-        let question: ValueComparison.Question
+        let readCheck: ValueComparison.ReadCheck
         /// Whether this is the last read for its key, which compares the expiry time.
         let isLast: Bool
     }
 
-    private static let linesMax: Int = 100
+    private static let reportedDifferencesMax: Int = 100
     /// The most hashes of source keys that are in memory at a time, while looking for keys that only the cluster has.
-    private static let hashesMax: Int = 2_000_000
+    private static let keyHashesInMemoryMax: Int = 2_000_000
 
     private let target: ImportTarget
     private let allowsOtherKeys: Bool
     private var progress = ThrottledProgressLine()
-    private var batch: [PendingQuestion] = []
+    private var batch: [PendingCheck] = []
     private var batchByteCount: Int = 0
     /// The first difference found for the key that is being compared.
     private var difference: String?
     private var differenceCount: Int = 0
     private var keyCount: Int = 0
     /// Whether an unfinished import has left marker keys or held (postponed) expiry times in the cluster.
-    private(set) var isUnfinished: Bool = false
+    private(set) var hasUnfinishedImport: Bool = false
     /// For each database, the number of source keys found in the cluster. Keys that may expire before the final count are left out.
-    private var foundCounts: [UInt64: Int64] = [:]
+    private var foundKeyCounts: [UInt64: Int64] = [:]
 
     init(_ target: ImportTarget, allowsOtherKeys: Bool) {
         self.target = target
@@ -56,7 +56,8 @@ final class ImportComparison {
         }
         try flush()
         try compare(libraries)
-        for (database, count) in try target.keyCountsByDatabase() where !allowsOtherKeys && count != foundCounts[UInt64(database.number)] {
+        for (database, count) in try target.keyCountsByDatabase() where !allowsOtherKeys && count != foundKeyCounts[UInt64(database.number)]
+        {
             try findOtherKeys(in: database, than: files)
         }
         printNow(
@@ -78,7 +79,7 @@ final class ImportComparison {
 
     private func report(_ messageSubject: String, _ text: String) {
         differenceCount += 1
-        if differenceCount <= Self.linesMax { printNow("\(messageSubject) \(text)") }
+        if differenceCount <= Self.reportedDifferencesMax { printNow("\(messageSubject) \(text)") }
     }
 
     private func compare(_ key: RDBFileReader.Key, _ reader: inout RDBFileReader, hasExactTimes: Bool) throws {
@@ -88,19 +89,19 @@ final class ImportComparison {
             key: key.name, toleranceMilliseconds: reader.version < 10 || !hasExactTimes ? 60_000 : 0)
         let hasDatabase = key.database < Database.count
         let foreign: String? = try reader.readValue(of: key) { chunk in
-            for question in value.questions(about: chunk) where hasDatabase {
-                try add(PendingQuestion(key: key, question: question, isLast: false), byteCount: chunk.byteCount)
+            for readCheck in value.checks(about: chunk) where hasDatabase {
+                try add(PendingCheck(key: key, readCheck: readCheck, isLast: false), byteCount: chunk.byteCount)
             }
         }
         guard hasDatabase else { return report(ImportRequest.messageSubject(key: key.name, in: key.database), "is missing") }
-        if let question = value.lengthQuestion { try add(PendingQuestion(key: key, question: question, isLast: false)) }
-        let expiry = value.expiryQuestion(key.expiresAt)
-        let last: ValueComparison.Question =
+        if let readCheck = value.lengthCheck { try add(PendingCheck(key: key, readCheck: readCheck, isLast: false)) }
+        let expiry = value.expiryCheck(key.expiresAt)
+        let last: ValueComparison.ReadCheck =
             foreign.map { text in .init(words: expiry.words) { _ in "has \(text) in the source" } } ?? expiry
-        try add(PendingQuestion(key: key, question: last, isLast: true))
+        try add(PendingCheck(key: key, readCheck: last, isLast: true))
     }
 
-    private func add(_ asked: PendingQuestion, byteCount: Int = 0) throws {
+    private func add(_ asked: PendingCheck, byteCount: Int = 0) throws {
         if batch.count >= 1000 || batchByteCount >= 1 << 20 || batch.last?.key.database != asked.key.database { try flush() }
         batch.append(asked)
         batchByteCount += byteCount
@@ -108,16 +109,16 @@ final class ImportComparison {
 
     private func flush() throws {
         guard let first = batch.first else { return }
-        let replies = try target.ask(batch.map(\.question.words), in: ImportLimits.database(first.key.database))
+        let replies = try target.ask(batch.map(\.readCheck.words), in: ImportLimits.database(first.key.database))
         for (asked, reply) in zip(batch, replies) {
-            let found = asked.question.describeDifference(reply)
+            let found = asked.readCheck.describeDifference(reply)
             let isMissing = asked.isLast && (reply == .integer(-2) || reply.errorText != nil)
             difference = isMissing ? found : difference ?? found
             guard asked.isLast else { continue }
-            if case .integer(let time) = reply, HeldExpiryTimes.range ~= time { isUnfinished = true }
-            if reply == .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
+            if case .integer(let time) = reply, HeldExpiryTimes.range ~= time { hasUnfinishedImport = true }
+            if reply == .integer(-1) { foundKeyCounts[asked.key.database, default: 0] += 1 }
             let isLasting = asked.key.expiresAt.map { $0 > ValueComparison.now + 86_400_000 } ?? false
-            if isLasting, !isMissing, reply != .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
+            if isLasting, !isMissing, reply != .integer(-1) { foundKeyCounts[asked.key.database, default: 0] += 1 }
             guard let text = difference.take(), asked.key.expiresAt ?? .max > ValueComparison.now else { continue }
             report(ImportRequest.messageSubject(key: asked.key.name, in: asked.key.database), text)
         }
@@ -136,8 +137,8 @@ final class ImportComparison {
     }
 
     private func findOtherKeys(in database: Database, than files: [SourceFile]) throws {
-        let passCount = UInt64(keyCount / Self.hashesMax + 1)
-        let marker = Bytes(ImportWriter.markerName.utf8)
+        let passCount = UInt64(keyCount / Self.keyHashesInMemoryMax + 1)
+        let marker = Bytes(ImportWriter.markerKeyPrefix.utf8)
         for pass in 0..<passCount {
             var hashes: Set<UInt64> = []
             for file in files {
@@ -150,14 +151,14 @@ final class ImportComparison {
                 }
             }
             try target.forEachPageOfKeys(in: database) { keys in
-                if keys.contains(where: { $0.firstRange(of: marker) != nil }) { isUnfinished = true }
+                if keys.contains(where: { $0.firstRange(of: marker) != nil }) { hasUnfinishedImport = true }
                 let others: [Bytes] = keys.filter {
                     let hash = Checksum.of($0)
                     return hash % passCount == pass && !hashes.contains(hash) && $0.firstRange(of: marker) == nil
                 }
                 for (key, reply) in zip(others, try target.ask(others.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)) {
                     // Skip a key whose true expiry time has passed, since its deletion may not have arrived from the source yet.
-                    guard case .integer(let time) = reply, time == -1 || HeldExpiryTimes.released(time) > ValueComparison.now else {
+                    guard case .integer(let time) = reply, time == -1 || HeldExpiryTimes.trueTime(time) > ValueComparison.now else {
                         continue
                     }
                     report(ImportRequest.messageSubject(key: key, in: database.number), "is only in the cluster")

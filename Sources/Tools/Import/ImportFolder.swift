@@ -94,7 +94,7 @@ final class ImportFolder {
             unlink(file)
             unlink(file + ".part")
         }
-        for start in ChangeSpool.starts(in: path) { unlink(ChangeSpool.path(start, in: path)) }
+        for start in ChangeSpool.fileStartOffsets(in: path) { unlink(ChangeSpool.path(start, in: path)) }
     }
 
     func removeState() {

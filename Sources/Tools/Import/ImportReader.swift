@@ -30,11 +30,11 @@ struct ImportReader {
                 guard case .key(let key) = item else { return survey.libraryCount += 1 }
                 survey.keyCount += 1
                 progress(offset)
-                guard let reason = try problem(of: key, &reader) else { return }
+                guard let reason = try refusalReason(of: key, &reader) else { return }
                 survey.refusedOffsets.insert(offset)
                 refusals.append((ImportRequest.messageSubject(key: key.name, in: key.database), reason))
             }
-        let surveyor = ImportReader(limits: limits, times: HeldExpiryTimes(isHolding: true)) { refusals.append(($0, $1)) }
+        let surveyor = ImportReader(limits: limits, times: HeldExpiryTimes(holdsExpiryTimes: true)) { refusals.append(($0, $1)) }
         let omission: String? = try Self.forEachCommand(of: file, from: end) { command in
             survey.commandCount += 1
             progress(command.offset)
@@ -45,12 +45,14 @@ struct ImportReader {
         return survey
     }
 
-    private func problem(of key: RDBFileReader.Key, _ reader: inout RDBFileReader) throws -> String? {
-        var problem: String?
-        func check(_ body: () throws -> Void) { do { try body() } catch { problem = problem ?? RequestError(thrown: error).text } }
+    private func refusalReason(of key: RDBFileReader.Key, _ reader: inout RDBFileReader) throws -> String? {
+        var refusalReason: String?
+        func check(_ body: () throws -> Void) {
+            do { try body() } catch { refusalReason = refusalReason ?? RequestError(thrown: error).text }
+        }
         check { try limits.check(key) }
         let foreign = try reader.readValue(of: key) { chunk in check { try limits.check(chunk) } }
-        return foreign.map { "it has \($0)" } ?? problem
+        return foreign.map { "it has \($0)" } ?? refusalReason
     }
 
     /// Calls `body` for each command from `start` on. Returns a description of what it skipped at the end of the file, if anything.

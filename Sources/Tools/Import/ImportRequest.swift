@@ -66,10 +66,10 @@ struct ImportLimits {
         guard byteCount <= parser.keyBytesMax else {
             throw RequestError("the key's \(byteCount) bytes are over the limit of \(parser.keyBytesMax) (key-bytes)")
         }
-        try checkShard(of: [key])
+        try requireSingleShard(of: [key])
     }
 
-    private func checkShard(of keys: [Key]) throws {
+    private func requireSingleShard(of keys: [Key]) throws {
         guard keys.allSatisfy({ target.cluster.ordinal(owning: $0) != nil }) else { throw RequestError("no shard owns the key") }
     }
 
@@ -120,10 +120,10 @@ struct ImportLimits {
         guard let command = Self.commands[name] ?? words.dropFirst().first.flatMap({ Self.commands["\(name)|\($0.uppercasedText)"] }) else {
             throw RequestError("Decree has no such command")
         }
-        guard command.description.takes(words.count) else { throw RequestError.wrongArity(command.description.name) }
+        guard command.description.acceptsArgumentCount(words.count) else { throw RequestError.wrongArity(command.description.name) }
         let parsed = try CopiedArguments(words).with { try parser.parse(command, $0, in: database) }
         let keys = parsed.operation?.routedKeys.all ?? []
-        try checkShard(of: keys)
+        try requireSingleShard(of: keys)
         // A command with key patterns must also be sent alone, since the matching keys may be in any of `ImportWriter`'s lanes.
         let needsScript = parsed.operation.map { $0.needsProcedure || $0.hasKeyPatterns } ?? false
         let isAlone = needsScript || keys.contains { Database(of: $0) != database }

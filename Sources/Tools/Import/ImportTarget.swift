@@ -42,7 +42,7 @@ package final class ImportTarget {
         try ParsedFile(text: try client.ask(["DECREE", "CONFIG"], timeoutSeconds: 10).text ?? "", name: "the node's cluster file").cluster
     }
 
-    private var replySeconds: Int { 10 + 2 * Int(cluster.settings.requestTimeout.nanoseconds / 1_000_000_000) }
+    private var replyTimeoutSeconds: Int { 10 + 2 * Int(cluster.settings.requestTimeout.nanoseconds / 1_000_000_000) }
 
     /// A parser with the same limits as the cluster's nodes.
     var parser: CommandParser {
@@ -66,7 +66,7 @@ package final class ImportTarget {
         return names.first { cluster.ordinal(owning: $0) == shard } ?? names[0]
     }
 
-    func includes(_ server: SourceServer) -> Bool { (try? identity.check(server.connect(), seconds: 10)) != nil }
+    func isNodeOfCluster(_ server: SourceServer) -> Bool { (try? identity.check(server.connect(), seconds: 10)) != nil }
 
     /// Returns connection number `index` to the current node, and opens it if needed.
     func client(_ index: Int) throws(QueryError) -> NodeClient {
@@ -86,7 +86,7 @@ package final class ImportTarget {
 
     /// Reads the replies to `count` requests that `bytes(of:in:)` encoded. Throws if one of them is a transient error.
     func replies(_ count: Int, from client: NodeClient, seconds: Int? = nil) throws -> [Reply] {
-        let all = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds ?? replySeconds)) }
+        let all = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds ?? replyTimeoutSeconds)) }
         let errors = all.compactMap(\.errorText).map(QueryError.init(reply:))
         if let error = errors.first(where: { $0.code == .indeterminate }) { throw error }
         for error in errors {
@@ -113,7 +113,8 @@ package final class ImportTarget {
     func attemptWithoutFailover(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
         let client = try client(0)
         client.send(Self.bytes(of: requests, in: database))
-        do { return try replies(requests.count, from: client, seconds: max(waitSeconds, replySeconds)) } catch let error as QueryError
+        do { return try replies(requests.count, from: client, seconds: max(waitSeconds, replyTimeoutSeconds)) } catch let error
+            as QueryError
             where !error.serverReplied || error.code == .indeterminate
         {
             let problem = error.kind == .timeout ? "does not answer" : "the outcome is unknown (\(error))"

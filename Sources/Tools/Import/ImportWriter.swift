@@ -27,9 +27,9 @@ final class ImportWriter {
     /// Requests whose transaction was refused, and so had no effect.
     private typealias Refusal = (requests: [ImportRequest], reason: String)
 
-    static let markerName: String = "decree-import:"
-    private static let wordsMax: Int = 6000
-    private static let bytesMax: Int = 1 << 20
+    static let markerKeyPrefix: String = "decree-import:"
+    private static let batchWordsMax: Int = 6000
+    private static let batchBytesMax: Int = 1 << 20
     private static let connectionsMax: Int = 8
 
     /// The import's state. Changes must be saved before any request relies on them.
@@ -41,7 +41,7 @@ final class ImportWriter {
     /// Reports a request that the cluster refuses. Throws unless the import should skip it.
     private let refuse: (_ messageSubject: String, _ reason: String) throws -> Void
     private var batch: [ImportRequest] = []
-    private var size: (words: Int, bytes: Int) = (0, 0)
+    private var batchSize: (words: Int, bytes: Int) = (0, 0)
     /// For each lane, the last position that its marker key is known to hold.
     private var markers: [Lane: ImportPosition] = [:]
 
@@ -92,9 +92,9 @@ final class ImportWriter {
     }
 
     /// Reserves a range (band) into which this import shifts expiry times. Call it before creating the first request.
-    func claimBand() throws {
+    func claimExpiryBand() throws {
         // An import by scan shifts no expiry times, but needs a claim too: claims also track which Redis Cluster primaries are imported.
-        guard times.isHolding || state.isFromServer else { return }
+        guard times.holdsExpiryTimes || state.isFromServer else { return }
         times.hasLateFields = times.hasLateFields || state.hasLateFields == true
         if state.band == nil, let range = state.heldRange { return times.band = range }
         let claims = try ImportClaims(target, key: state.claimsKey)
@@ -110,7 +110,7 @@ final class ImportWriter {
     }
 
     /// Postpones the expiry of keys that are about to expire. Long work that sends no requests must call this regularly.
-    func reviewExpiries() throws { try expiryWatch?.postponeDueExpiries(for: self) }
+    func postponeDueExpiries() throws { try expiryWatch?.postponeDueExpiries(for: self) }
 
     /// Throws if the source's hash slots have changed or are migrating, since the replication stream shows a moved key as deleted.
     func checkSlots(_ current: SlotOwnership?, of server: SourceServer) throws {
@@ -132,12 +132,14 @@ final class ImportWriter {
     func add(_ request: ImportRequest) throws {
         guard request.position > state.done else { return }
         let byteCount = request.byteCount
-        if request.kind != .batchable || size.words + request.words.count > Self.wordsMax || size.bytes + byteCount > Self.bytesMax {
+        if request.kind != .batchable || batchSize.words + request.words.count > Self.batchWordsMax
+            || batchSize.bytes + byteCount > Self.batchBytesMax
+        {
             try flush()
         }
         if case .clusterWide(let deletesKeys) = request.kind { return try send(clusterWide: request, deletesKeys: deletesKeys) }
         batch.append(request)
-        size = (size.words + request.words.count, size.bytes + byteCount)
+        batchSize = (batchSize.words + request.words.count, batchSize.bytes + byteCount)
         if request.kind == .alone { try flush() }
     }
 
@@ -157,16 +159,16 @@ final class ImportWriter {
         try save()
         let error = try target.askWithoutFailover(request.words, in: request.database).errorText
         if let error, !error.contains("Library not found") { try refuse(request.messageSubject, error) }
-        if deletesKeys { try claimBand() }
+        if deletesKeys { try claimExpiryBand() }
         try recordProgress(request.position, database: Int64(request.database.number))
         try save()
     }
 
     func flush() throws {
-        try reviewExpiries()
+        try postponeDueExpiries()
         guard let last = batch.last else { return }
         var requests = exchange(&batch, with: [])
-        size = (0, 0)
+        batchSize = (0, 0)
         try expiryWatch?.recordExpiry(&requests, of: self)
         try write(requests)
         try expiryWatch?.checkForExpiredKeys(of: self)
@@ -181,7 +183,7 @@ final class ImportWriter {
         while case let refusal = try target.retrying({ (isRetry) -> Refusal? in
             if isRetry { try fence(uncertain) }
             rest.removeAll(where: isDone)
-            try prepare(for: rest)
+            try saveStateBeforeSending(for: rest)
             if isRetry, rest.count > 1, !crossShardLanes(of: rest).isEmpty { return (rest, "its round trips may take too long") }
             return try attempt(transactions(of: rest), &uncertain, &splitCount)
         }), let (refused, reason) = refusal {
@@ -289,11 +291,11 @@ final class ImportWriter {
     }
 
     /// Updates and saves the state before `requests` are sent. The saved state must already list their marker keys and held expiry times.
-    private func prepare(for requests: [ImportRequest]) throws {
+    private func saveStateBeforeSending(for requests: [ImportRequest]) throws {
         let before = state
         let shards = target.cluster.owners
         if state.layouts.last?.lowerBounds != shards.map(\.keys.lower) {
-            let name = Bytes(word: "\(Self.markerName)\(state.id):\(state.layouts.count)")
+            let name = Bytes(word: "\(Self.markerKeyPrefix)\(state.id):\(state.layouts.count)")
             let markers = target.keyInEachShard(named: name)
             state.layouts.append(ImportState.Layout(lowerBounds: shards.map(\.keys.lower), markers: markers))
         }

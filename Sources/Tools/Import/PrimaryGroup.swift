@@ -9,35 +9,39 @@ final class PrimaryGroup: Sendable {
 
         /// Waits until the snapshots of all primaries have been checked against the cluster's limits.
         func waitForStart() {
-            group.change { $0.ready.insert(index) }
+            group.updateProgress { $0.readyMembers.insert(index) }
             group.start.wait()
         }
 
         /// Whether all primaries have been idle at the same time. One may then be cut over already, so this import must end too.
-        var isEnding: Bool { group.progress.withLock { $0.quiet.count == group.count } }
+        var isEnding: Bool { group.progress.withLock { $0.idleMembers.count == group.count } }
 
         /// Records whether this primary is idle, and returns whether all primaries have been idle at the same time. One idle primary does
         /// not show that the application has stopped.
         func report(isQuiet: Bool) -> Bool {
             group.progress.withLock { progress in
-                if isQuiet { progress.quiet.insert(index) } else if progress.quiet.count < group.count { progress.quiet.remove(index) }
-                return progress.quiet.count == group.count
+                if isQuiet {
+                    progress.idleMembers.insert(index)
+                } else if progress.idleMembers.count < group.count {
+                    progress.idleMembers.remove(index)
+                }
+                return progress.idleMembers.count == group.count
             }
         }
 
         /// Records this member's result. A success has the number of skipped keys and commands.
         func end(_ result: Result<Int, any Error>) {
             if case .success = result { _ = report(isQuiet: true) }
-            group.change { progress in
-                progress.ready.insert(index)
+            group.updateProgress { progress in
+                progress.readyMembers.insert(index)
                 progress.results.append(result)
             }
         }
     }
 
     private struct Progress {
-        var ready: Set<Int> = []
-        var quiet: Set<Int> = []
+        var readyMembers: Set<Int> = []
+        var idleMembers: Set<Int> = []
         var results: [Result<Int, any Error>] = []
     }
 
@@ -45,7 +49,7 @@ final class PrimaryGroup: Sendable {
     let folder: String
     private let count: Int
     private let progress = Mutex<Progress>(Progress())
-    private let changes = DispatchSemaphore(value: 0)
+    private let progressChanged = DispatchSemaphore(value: 0)
     private let start = DispatchSemaphore(value: 0)
 
     init(count: Int, folder: String) {
@@ -53,14 +57,14 @@ final class PrimaryGroup: Sendable {
         self.folder = folder
     }
 
-    private func change(_ body: (inout Progress) -> Void) {
+    private func updateProgress(_ body: (inout Progress) -> Void) {
         progress.withLock { body(&$0) }
-        changes.signal()
+        progressChanged.signal()
     }
 
     /// Waits until every primary's import is ready or has ended, and only then throws the first failure.
     func waitUntilReady() throws {
-        while progress.withLock({ $0.ready.count }) < count { changes.wait() }
+        while progress.withLock({ $0.readyMembers.count }) < count { progressChanged.wait() }
         for result in progress.withLock({ $0.results }) { _ = try result.get() }
     }
 
@@ -71,7 +75,7 @@ final class PrimaryGroup: Sendable {
         while true {
             let counts = try progress.withLock { $0.results }.map { try $0.get() }
             if counts.count == count { return counts.reduce(0, +) }
-            changes.wait()
+            progressChanged.wait()
         }
     }
 }

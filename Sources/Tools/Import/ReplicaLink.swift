@@ -65,7 +65,7 @@ final class ReplicaLink: Sendable {
             }
             next = offset
         }
-        let (stream, answer) = try server.synchronize(id: replication.id, from: next)
+        let (stream, answer) = try server.sendPSYNC(id: replication.id, from: next)
         // A source that restarted may be empty, so the operator has to decide about a new copy.
         guard answer.first == "CONTINUE" else {
             throw ExitFailure.unavailable(

@@ -9,7 +9,7 @@ import Foundation
 /// Expiry times are not postponed. If a key expires in the cluster although the source renewed it, the next scan rewrites the whole key.
 struct ScanFollower {
     /// The time and the source's write counter when a scan began.
-    struct Start {
+    struct ScanStart {
         let time: ContinuousClock.Instant = .now
         /// A value that changes with each write to the server. Nil if the server does not count its writes.
         let writeCounter: String?
@@ -30,7 +30,7 @@ struct ScanFollower {
     private var scanCount: Int { writer.state.scanCount ?? 0 }
 
     /// Writes the changes found by the last scan into the cluster, unless they are already written.
-    func drain() throws {
+    func writePendingChanges() throws {
         guard writer.state.done.part < scanCount else { return }
         let file = try SourceFile(folder.snapshotPath)
         try reader.read(file, part: scanCount - 1, try reader.survey(file) { _ in }, into: writer) { _ in }
@@ -42,7 +42,7 @@ struct ScanFollower {
 
     /// Rescans the source until the cut-over is requested and a whole scan has passed without a write to the source. `first` is the start
     /// of this run's first scan.
-    func follow(_ cutOver: CutOver, first: Start?) throws {
+    func follow(_ cutOver: CutOver, first: ScanStart?) throws {
         var digests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
         var writeCounter = first?.writeCounter
         var schedule = ScanSchedule(at: .now)
@@ -54,19 +54,19 @@ struct ScanFollower {
                 if !isRequested { _ = cutOver.isDue(isQuiet: false) }
                 return schedule.isPollDue(at: .now, isCuttingOver: isRequested)
             }
-            let start = Start(server)
+            let start = ScanStart(server)
             var isQuiet = writeCounter != nil && start.writeCounter == writeCounter
             do {
                 if !isQuiet, isRequested || start.writeCounter != writeCounter || schedule.isScanDue(at: start.time) {
                     let scan = try SourceScan(server, since: digests, to: folder.snapshotPath)
-                    schedule.noteScan(from: start.time, to: .now, hasChanges: scan.changeCount > 0)
+                    schedule.recordScan(from: start.time, to: .now, hasChanges: scan.changeCount > 0)
                     try write(scan, begunAt: start.time)
                     digests = scan.digests
                     writeCounter = start.writeCounter
                     isQuiet = scan.changeCount == 0
                 }
                 if isRequested, isQuiet {
-                    try server.requireLink()
+                    try server.requirePrimaryLink()
                     try checkSlots()
                 }
             } catch let error as QueryError {
@@ -76,7 +76,7 @@ struct ScanFollower {
                 }
                 printNow("has lost the source, and tries again: \(error)")
             }
-            schedule.notePoll(at: .now)
+            schedule.recordPoll(at: .now)
             if cutOver.isDue(isQuiet: isRequested && isQuiet) { return }
             guard isRequested, !isQuiet else { continue }
             busyRounds += 1
@@ -90,7 +90,7 @@ struct ScanFollower {
         try scan.digests.save(to: folder.digestsPath(ofScan: number))
         writer.state.scanCount = number
         try writer.save()
-        try drain()
+        try writePendingChanges()
         if scan.changeCount > 0 {
             printNow(
                 "follows: \(counted(scan.changeCount, "changed key")) written, lag \(ThrottledProgressLine.durationText(start.duration(to: .now)))"

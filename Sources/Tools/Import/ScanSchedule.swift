@@ -10,7 +10,7 @@ package struct ScanSchedule {
     private var scanDuration: Duration = .zero
 
     /// The minimum ratio of the pause after a scan to the duration of that scan.
-    private static let pauseFactor: Int = 4
+    private static let pauseToScanRatioMin: Int = 4
     private static let pollIntervalMin: Duration = .seconds(1)
     private static let pollIntervalMax: Duration = .seconds(60)
     private static let scanIntervalMax: Duration = .seconds(4 * 3600)
@@ -22,16 +22,16 @@ package struct ScanSchedule {
     }
 
     package func isPollDue(at now: Instant, isCuttingOver: Bool) -> Bool {
-        let rest = max(scanDuration * Self.pauseFactor, min((polledAt - changedAt) / 4, Self.pollIntervalMax))
+        let rest = max(scanDuration * Self.pauseToScanRatioMin, min((polledAt - changedAt) / 4, Self.pollIntervalMax))
         return now - polledAt >= max(isCuttingOver ? .zero : rest, Self.pollIntervalMin)
     }
 
     /// Whether a source without a write counter is due for a scan. Each scan that finds nothing doubles the interval.
     package func isScanDue(at now: Instant) -> Bool { now - scannedAt >= min(scannedAt - changedAt, Self.scanIntervalMax) }
 
-    package mutating func notePoll(at now: Instant) { polledAt = now }
+    package mutating func recordPoll(at now: Instant) { polledAt = now }
 
-    package mutating func noteScan(from start: Instant, to end: Instant, hasChanges: Bool) {
+    package mutating func recordScan(from start: Instant, to end: Instant, hasChanges: Bool) {
         scanDuration = end - start
         scannedAt = end
         if hasChanges { changedAt = end }

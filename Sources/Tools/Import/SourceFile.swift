@@ -95,14 +95,14 @@ final class SourceFile: RDBSource {
             }
             manifest = "\(path)/\(found[0])"
         }
-        guard manifest.hasSuffix(".manifest") else { return [try single(path)] }
+        guard manifest.hasSuffix(".manifest") else { return [try singleFile(path)] }
         let folder = URL(fileURLWithPath: manifest).deletingLastPathComponent().path
         let files = try names(inManifest: manifest).map { try SourceFile("\(folder)/\($0)") }
         for file in files.dropLast() { file.isLast = false }
         return files
     }
 
-    private static func single(_ path: String) throws -> SourceFile {
+    private static func singleFile(_ path: String) throws -> SourceFile {
         let file = try SourceFile(path)
         let start = try file.bytes(at: 0, count: min(file.byteCount, 4))
         guard try !file.hasSnapshot, start.first != UInt8(ascii: "*"), !start.starts(with: "#TS:".utf8) else { return file }

@@ -17,8 +17,8 @@ final class SourceScan {
         + "only a scan during which no client writes is exact"
 
     /// Limits for one round trip. The source keeps its replies in memory, and may evict keys for them.
-    private static let roundKeysMax: Int = 500
-    private static let roundBytes: Int = 4 << 20
+    private static let batchKeysMax: Int = 500
+    private static let batchBytesMax: Int = 4 << 20
     /// The most keys per round trip if `MEMORY USAGE` is unavailable. Value sizes can then only be guessed from the previous batch.
     private static let unmeasuredKeysMax: Int = 32
 
@@ -56,7 +56,7 @@ final class SourceScan {
             changeCount += 1
         }
         try file.write(writer.finish())
-        if let previousDigests { try file.write(try deletions(since: previousDigests)) }
+        if let previousDigests { try file.write(try deletionCommands(since: previousDigests)) }
         try file.finish()
     }
 
@@ -88,7 +88,7 @@ final class SourceScan {
         var count = 1
         while !rest.isEmpty {
             var byteCount = 0
-            for round in try rounds(of: rest.prefix(count)) {
+            for round in try batches(of: rest.prefix(count)) {
                 byteCount += try read(round, in: database)
                 try file.write(writer?.takeBytes() ?? [])
             }
@@ -96,30 +96,31 @@ final class SourceScan {
             count = max(
                 1,
                 min(
-                    2 * count, count * Self.roundBytes / max(byteCount, 1), supportsMemoryUsage ? Self.roundKeysMax : Self.unmeasuredKeysMax
+                    2 * count, count * Self.batchBytesMax / max(byteCount, 1),
+                    supportsMemoryUsage ? Self.batchKeysMax : Self.unmeasuredKeysMax
                 ))
             progress.print("has scanned \(names.count - rest.count) of the \(names.count) keys of database \(database)")
         }
     }
 
     /// Splits the names into batches whose values fit one round trip.
-    private func rounds(of names: ArraySlice<Bytes>) throws -> [ArraySlice<Bytes>] {
+    private func batches(of names: ArraySlice<Bytes>) throws -> [ArraySlice<Bytes>] {
         guard supportsMemoryUsage else { return [names] }
         let command = ["MEMORY", "USAGE"].map(Bytes.init(word:))
         let sizes = try replies(to: names.map { command + [$0] })
         supportsMemoryUsage = sizes[0].errorText == nil
-        var rounds: [ArraySlice<Bytes>] = []
+        var batches: [ArraySlice<Bytes>] = []
         var start = names.startIndex
         var byteCount = 0
         for case (let index, .integer(let size)) in zip(names.indices, sizes) {
-            if byteCount >= Self.roundBytes {
-                rounds.append(names[start..<index])
+            if byteCount >= Self.batchBytesMax {
+                batches.append(names[start..<index])
                 start = index
                 byteCount = 0
             }
-            byteCount += min(max(Int(size), 0), Self.roundBytes)
+            byteCount += min(max(Int(size), 0), Self.batchBytesMax)
         }
-        return rounds + [names[start...]]
+        return batches + [names[start...]]
     }
 
     /// Returns the selected database's key names, without `SCAN`'s duplicates. They are sorted, which speeds up writing them.
@@ -180,7 +181,7 @@ final class SourceScan {
         }
     }
 
-    private func deletions(since previousDigests: SourceDigests) throws -> Bytes {
+    private func deletionCommands(since previousDigests: SourceDigests) throws -> Bytes {
         let now = ValueComparison.now
         var bytes: Bytes = []
         var lostCount = 0

@@ -10,7 +10,7 @@ package struct SourceServer: Sendable {
     let address: Address
     private let access: NodeAccess
 
-    private static let systemAuthorities: String = "/etc/ssl/certs/ca-certificates.crt"
+    private static let systemCABundlePath: String = "/etc/ssl/certs/ca-certificates.crt"
     /// The timeout for a silent source. A server sends a line feed each second while it saves, and a ping every ten seconds afterwards.
     static let silenceSecondsMax: Int = 60
 
@@ -26,7 +26,7 @@ package struct SourceServer: Sendable {
         let user = url.user?.isEmpty == false ? url.user : nil
         access = NodeAccess(
             endpoint: address.description, user: user, password: url.password ?? password ?? (user == nil ? nil : ""),
-            authorityPath: authorityPath ?? (scheme.hasSuffix("ss") || scheme == "valkeys" ? Self.systemAuthorities : nil),
+            authorityPath: authorityPath ?? (scheme.hasSuffix("ss") || scheme == "valkeys" ? Self.systemCABundlePath : nil),
             certificate: certificate, serverName: address.hostName)
     }
 
@@ -85,7 +85,7 @@ package struct SourceServer: Sendable {
     }
 
     /// Whether `id` is the server's replication ID, or was until a failover.
-    func hasHistory(_ id: String) throws(QueryError) -> Bool {
+    func hasReplicationID(_ id: String) throws(QueryError) -> Bool {
         let fields = try info("replication")
         return fields["master_replid"] == id || fields["master_replid2"] == id
     }
@@ -136,7 +136,7 @@ package struct SourceServer: Sendable {
     }
 
     /// Returns `INFO replication`. Throws for a replica that has lost its primary, since it would look idle while clients write.
-    @discardableResult func requireLink() throws(QueryError) -> [String: String] {
+    @discardableResult func requirePrimaryLink() throws(QueryError) -> [String: String] {
         let fields = try info("replication")
         guard fields["master_link_status"] != "down" else { throw QueryError("it is a replica that has lost its primary", .answer(nil)) }
         return fields
@@ -144,7 +144,7 @@ package struct SourceServer: Sendable {
 
     /// The server's replication ID and current offset.
     func replication() throws(QueryError) -> ImportState.Replication {
-        let fields = try requireLink()
+        let fields = try requirePrimaryLink()
         guard let id = fields["master_replid"], let offset = fields["master_repl_offset"].flatMap({ Int($0) }) else {
             throw QueryError("INFO has no replication offset", .answer(nil))
         }
@@ -152,7 +152,7 @@ package struct SourceServer: Sendable {
     }
 
     /// Sends `PSYNC`, and returns the words of its answer.
-    func synchronize(id: String, from offset: Int) throws(QueryError) -> (stream: ReplicationStream, answer: [Substring]) {
+    func sendPSYNC(id: String, from offset: Int) throws(QueryError) -> (stream: ReplicationStream, answer: [Substring]) {
         let client = try connect()
         // Valkey sends the TTLs of hash fields only to a replica of version 9. Older servers refuse what they do not know.
         for options in [["capa", "eof", "capa", "psync2"], ["version", "9.1.0"]] {
@@ -173,7 +173,7 @@ package struct SourceServer: Sendable {
     func snapshot(to path: String, progress: (Int) throws -> Void) throws(ExitFailure) -> (ReplicationStream, ImportState.Replication)? {
         printNow("asks \(address) for a snapshot")
         do {
-            let (stream, answer) = try synchronize(id: "?", from: -1)
+            let (stream, answer) = try sendPSYNC(id: "?", from: -1)
             guard answer.count == 3, answer[0] == "FULLRESYNC", let offset = Int(answer[2]), 0..<1 << 62 ~= offset else {
                 throw QueryError("PSYNC is answered with \(answer.joined(separator: " "))")
             }

@@ -28,12 +28,12 @@ final class CurrentTable {
     private(set) var commits: [TransactionID: [PreparedSlot]] = [:]
     /// The first slot at which the table had all writes, and no undecided transactions. Multi-step commands that began by then must still
     /// finish, since a commit can take several steps.
-    private var decidedAt: Slot?
+    private var decidedSlot: Slot?
     /// The chosen index, according to the node's own files.
     private var chosenUpTo: Slot
     private var avoidsCopy: Bool = false
     private let key: Key?
-    private let tail: UnflushedEntries
+    private let unflushedEntries: UnflushedEntries
     private let scratch: SQLScratch
 
     /// An idle node writes its table within this time.
@@ -41,7 +41,7 @@ final class CurrentTable {
     /// The longest wait for a running node. Under load, a node writes its tables every 5 s.
     private static let catchUpWaitMax: Duration = .seconds(10)
     /// A node that is in contact with its group learns of chosen slots within this time.
-    private static let contactWait: Duration = .seconds(2)
+    private static let chosenNoticeWait: Duration = .seconds(2)
     /// Copying a table up to this size is much faster than waiting for a node under load.
     private static let quickCopyBytesMax: UInt64 = 64 << 20
     private static let environment = ScratchReplay.environment
@@ -51,7 +51,7 @@ final class CurrentTable {
         let storedTable = try Self.addingDamageAdvice { () throws(StorageError) in
             if let replica = shard.replica { try replica.table() } else { try StoredTable(path: shard.path) }
         }
-        tail = try UnflushedEntries(of: shard.replica, after: storedTable, key: key)
+        unflushedEntries = try UnflushedEntries(of: shard.replica, after: storedTable, key: key)
         name = shard.name
         replica = shard.replica
         originalPath = shard.path
@@ -66,8 +66,8 @@ final class CurrentTable {
     var path: String { copy?.path ?? originalPath }
 
     /// The cross-shard transactions that are prepared but undecided here, and may have been acknowledged before this object was created.
-    var undecided: [OpenTransaction] {
-        mayChange ? storedTable.openTransactions.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : []
+    var undecidedTransactions: [OpenTransaction] {
+        mayChange ? storedTable.openTransactions.filter { $0.isUndecided && Slot($0.slot) <= unflushedEntries.end } : []
     }
 
     /// Whether a split or a merge has advanced in the table's file since `storedTable` was read.
@@ -77,18 +77,18 @@ final class CurrentTable {
         return stages(latest.keyTransfers) != stages(storedTable.keyTransfers)
     }
 
-    private var lastUnflushedWriteSlot: Slot { tail.writes.last?.slot ?? Slot.none }
-    private var isDecided: Bool { loggedUpTo >= lastUnflushedWriteSlot && undecided.isEmpty }
-    private var isCurrent: Bool { isDecided && !hasUnfinishedCommand }
+    private var lastUnflushedWriteSlot: Slot { unflushedEntries.writes.last?.slot ?? Slot.none }
+    private var hasAllWritesDecided: Bool { loggedUpTo >= lastUnflushedWriteSlot && undecidedTransactions.isEmpty }
+    private var isCurrent: Bool { hasAllWritesDecided && !hasUnfinishedCommand }
 
     private var hasUnfinishedCommand: Bool {
         guard mayChange, let slot = storedTable.oldestUnfinishedCommandSlot else { return false }
-        return slot <= decidedAt ?? slot || storedTable.hasUnfinishedFlushCommand
+        return slot <= decidedSlot ?? slot || storedTable.hasUnfinishedFlushCommand
     }
 
     /// Whether the log has a write that is older than `catchUpWaitMax`, and is still not known to be chosen.
     private var hasOverdueWrite: Bool {
-        guard let write = tail.writes.first(where: { $0.slot > chosenUpTo }) else { return false }
+        guard let write = unflushedEntries.writes.first(where: { $0.slot > chosenUpTo }) else { return false }
         return Duration.seconds(Date().timeIntervalSince1970) - Duration.milliseconds(write.stamp.rawValue) >= Self.catchUpWaitMax
     }
 
@@ -100,7 +100,7 @@ final class CurrentTable {
     // MARK: Catching up
 
     /// Brings the table up to date while its node is running. Only chosen entries are used, and the node soon records which are chosen.
-    func follow(since start: ContinuousClock.Instant, avoidsCopy: Bool) throws {
+    func catchUpWithRunningNode(since start: ContinuousClock.Instant, avoidsCopy: Bool) throws {
         self.avoidsCopy = avoidsCopy
         let firstChosen = chosenUpTo
         guard !isCurrent, let directory = replica?.directory else { return }
@@ -112,7 +112,7 @@ final class CurrentTable {
             originalPath = latest.tablePath
             if copy == nil { try reloadStoredTable() }
             chosenUpTo = max(loggedUpTo, latest.chosenUpTo)
-            let isCutOff = waited >= Self.contactWait && chosenUpTo == firstChosen && hasOverdueWrite
+            let isCutOff = waited >= Self.chosenNoticeWait && chosenUpTo == firstChosen && hasOverdueWrite
             let isLate = isCutOff || waited >= Self.catchUpWaitMax
             let isQuicker =
                 try !avoidsCopy && waited >= Self.idleFlushWait && chosenUpTo >= lastUnflushedWriteSlot
@@ -125,8 +125,8 @@ final class CurrentTable {
 
     /// Catches up with a stopped node. Like a restore, this includes entries that are not known to be chosen, since they may have been
     /// acknowledged.
-    func recover() throws {
-        if !isCurrent { try replay(through: tail.end) }
+    func catchUpWithStoppedNode() throws {
+        if !isCurrent { try replay(through: unflushedEntries.end) }
     }
 
     /// Throws if the table is damaged, since the shell does not verify checksums. Reads the whole file.
@@ -145,7 +145,7 @@ final class CurrentTable {
     /// Finishes the multi-step commands, commits the transactions in `decided`, and updates the table's SQL views to this release.
     func finish(committing decided: [TransactionID: [PreparedSlot]]) throws {
         guard hasUnfinishedCommand || !decided.isEmpty || !storedTable.hasCurrentSchema else { return }
-        try changeCopy { table in
+        try modifyCopy { table in
             loggedUpTo = try table.appliedPosition().slot
             try table.settleAllButUndecidedTransactions(committing: decided)
             commits = decided
@@ -156,7 +156,7 @@ final class CurrentTable {
 
     private func replay(through end: Slot) throws {
         guard let replica, loggedUpTo < end else { return }
-        try changeCopy { table in
+        try modifyCopy { table in
             let log = BackupLog(path: table.path + "-log", after: try table.appliedPosition().slot, environment: Self.environment)
             try replica.log.forEachEntryBatch(after: log.slotBeforeFirstEntry) { (entries) throws(StorageError) in
                 let next = log.lastSlot.next
@@ -168,7 +168,7 @@ final class CurrentTable {
     }
 
     /// Runs `body` on the copy, which is created if needed. If the copy can't be written, falls back to the original.
-    private func changeCopy(_ body: (BackupTable) throws -> Void) throws {
+    private func modifyCopy(_ body: (BackupTable) throws -> Void) throws {
         guard copyFailure == nil else { return }
         do {
             let table = try copy ?? BackupTable(path: scratch.path(forBytes: byteCount()), environment: Self.environment)
@@ -184,7 +184,7 @@ final class CurrentTable {
     private func reloadStoredTable() throws(StorageError) {
         storedTable = try StoredTable(path: path)
         loggedUpTo = storedTable.appliedUpTo
-        if decidedAt == nil, isDecided { decidedAt = loggedUpTo }
+        if decidedSlot == nil, hasAllWritesDecided { decidedSlot = loggedUpTo }
     }
 
     private func byteCount() throws -> UInt64 {
@@ -196,7 +196,7 @@ final class CurrentTable {
     /// A warning for each way in which the table lacks writes that may have been acknowledged.
     var missingWriteWarnings: [String] {
         var lines: [String] = []
-        let missing = tail.writes.filter { $0.slot > loggedUpTo }
+        let missing = unflushedEntries.writes.filter { $0.slot > loggedUpTo }
         if let first = missing.first {
             let time = Date(timeIntervalSince1970: Double(first.stamp.rawValue) / 1000).ISO8601Format()
             let cause = copyFailure?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
@@ -204,7 +204,7 @@ final class CurrentTable {
         } else if let copyFailure, hasUnfinishedCommand {
             lines.append("\(name) shows only a part of a long command: \(copyFailure)")
         }
-        if let slot = undecided.map(\.slot).min() {
+        if let slot = undecidedTransactions.map(\.slot).min() {
             lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")
         }
         return lines
@@ -219,7 +219,7 @@ final class CurrentTable {
 
     /// Returns a warning if the table has writes that are not known to be chosen. The cluster may have acknowledged or dropped them.
     func unchosenWritesWarning() throws -> String? {
-        let count = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
+        let count = unflushedEntries.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
         guard count > 0, try replica?.intersectsEveryQuorum(with: []) == false else { return nil }
         return "\(name) shows \(counted(count, "write")) after slot \(chosenUpTo) that the cluster may not have chosen: "
             + "this node stopped before it recorded that"

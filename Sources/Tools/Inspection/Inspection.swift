@@ -11,7 +11,7 @@ import DecreeStorage
 
 /// Describes the contents of a replica's files as text. This is safe while the node runs.
 package enum Inspection {
-    private static let entriesMax = 10
+    private static let shownEntriesMax = 10
 
     /// What could be read of one replica, and why the rest could not.
     package struct Report {
@@ -77,10 +77,10 @@ package enum Inspection {
     {
         var rows: [Slot: [[String]]] = [:]
         let damage = try replica.log.scanEntriesAndDamage(
-            after: Slot(replica.lastLogSlot.rawValue - min(replica.lastLogSlot.rawValue, UInt64(entriesMax)))
+            after: Slot(replica.lastLogSlot.rawValue - min(replica.lastLogSlot.rawValue, UInt64(shownEntriesMax)))
         ) {
             page in
-            for row in page { rows[row.slot] = cells(row.entry, names) }
+            for row in page { rows[row.slot] = tableCells(row.entry, names) }
         }
         for slots in damage.damagedChosenSlots + damage.damagedUndecidedSlots {
             rows[slots.lowerBound] = [["DAMAGED: is missing, or does not match its checksum"]]
@@ -89,7 +89,9 @@ package enum Inspection {
             failures.append(.inputOutput("\(replica.ledgerPath) has damaged rows: see decree verify"))
         }
         var entries = TextTable()
-        for (slot, cells) in rows.sorted(by: { $0.key < $1.key }).suffix(entriesMax) { entries.append([["    \(slot)"]] + cells) }
+        for (slot, tableCells) in rows.sorted(by: { $0.key < $1.key }).suffix(shownEntriesMax) {
+            entries.append([["    \(slot)"]] + tableCells)
+        }
         return rows.isEmpty ? "" : "  the last entries of the log\n" + entries.text()
     }
 
@@ -106,7 +108,7 @@ package enum Inspection {
         }
     }
 
-    private static func cells(_ entry: Entry, _ names: [NodeID: String]) -> [[String]] {
+    private static func tableCells(_ entry: Entry, _ names: [NodeID: String]) -> [[String]] {
         let content =
             switch entry.content {
             case .noOperation: "no operation"

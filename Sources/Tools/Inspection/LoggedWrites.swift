@@ -60,7 +60,7 @@ struct LoggedWrites {
     }
 
     mutating func commit(_ id: TransactionID, refusing refusal: RefusedCommands? = nil) -> [Write] {
-        (prepared.removeValue(forKey: id) ?? []).filter { refusal?.covers($0.position) != true }
+        (prepared.removeValue(forKey: id) ?? []).filter { refusal?.includes($0.position) != true }
     }
 
     private func writes(of transaction: Transaction, _ origin: CommandOrigin, mayBeAborted: Bool = false, lockedAt: Slot? = nil)
@@ -68,7 +68,7 @@ struct LoggedWrites {
     {
         transaction.commands.enumerated().compactMap { position, command in
             guard case .mutation(.write(let write)) = command, write.operation.mayChange(key),
-                refusals[origin.slot]?.covers(position) != true
+                refusals[origin.slot]?.includes(position) != true
             else { return nil }
             var origin = origin
             origin.position = transaction.position(ofCommandAt: position)

@@ -4,7 +4,7 @@ import DecreeSharding
 
 /// Describes a mutation by the command that a client would send.
 enum MutationText {
-    private static var keys: Quoting { Quoting(KeyText.quoted) }
+    private static var keys: KeyQuoter { KeyQuoter(KeyText.quoted) }
 
     static func of(_ mutation: Mutation) -> String {
         switch mutation {
@@ -39,7 +39,7 @@ enum MutationText {
         case .claim(let keys, let isAwaited):
             "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"
         case .restoreRanges(let transfers):
-            text(.claim(transfers.incoming?.keys ?? .all, isAwaited: false))
+            text(.claim(transfers.initialTransfer?.keys ?? .all, isAwaited: false))
                 + (transfers.all.count == 1 ? "" : ", except those of \(counted(transfers.all.count(where: \.hasLeft), "other shard"))")
         case .libraries: "copy function libraries from another shard"
         case .absentKeys: "copy the versions of watched keys from another shard"

@@ -14,7 +14,7 @@ package struct SQLLookUp {
     }
 
     private static let optionsWithValue: Set<String> = ["separator", "newline", "nullvalue"]
-    private static let clauses: [Token] = ["group", "order", "limit"].map(Token.word)
+    private static let trailingClauseKeywords: [Token] = ["group", "order", "limit"].map(Token.word)
     /// The keywords in whose presence an `AND` does not necessarily join two conditions that must both hold.
     private static let ambiguousKeywords: [Token] = ["or", "between", "case"].map(Token.word)
 
@@ -25,9 +25,9 @@ package struct SQLLookUp {
         guard all.first == .word("select"), !all.dropFirst().contains(.word("select")), !all.contains(.word(";")) else { return nil }
         // Reject `IN name`, which reads another table without a `SELECT`.
         guard !zip(all, all.dropFirst()).contains(where: { $0 == .word("in") && $1 != .word("(") }) else { return nil }
-        let rest = Array(Self.outermost(all).drop { $0 != .word("from") })
+        let rest = Array(Self.topLevelTokens(all).drop { $0 != .word("from") })
         guard rest.count > 3, case .word(let view) = rest[1], rest[2] == .word("where") else { return nil }
-        let condition = rest.dropFirst(3).prefix { !Self.clauses.contains($0) }
+        let condition = rest.dropFirst(3).prefix { !Self.trailingClauseKeywords.contains($0) }
         guard !condition.contains(where: { Self.ambiguousKeywords.contains($0) }) else { return nil }
         for term in condition.split(separator: Token.word("and")) {
             guard case .text(let key)? = term.last, term.dropLast() == [.word("key"), .word("=")] else { continue }
@@ -91,7 +91,7 @@ package struct SQLLookUp {
         return nil
     }
 
-    private static func outermost(_ tokens: [Token]) -> [Token] {
+    private static func topLevelTokens(_ tokens: [Token]) -> [Token] {
         var depth = 0
         var outer: [Token] = []
         for token in tokens {

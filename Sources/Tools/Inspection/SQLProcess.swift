@@ -6,12 +6,12 @@ import Synchronization
 
 /// The `sqlite3` process of `decree sql`. A signal must end it, since a long query holds up the node, and temporary copies must be deleted.
 final class SQLProcess: Sendable {
-    private let identifier = Mutex<pid_t?>(nil)
+    private let processID = Mutex<pid_t?>(nil)
 
     /// Installs the signal handlers. Before `sqlite3` starts, a signal deletes `scratch` and exits. Afterwards it only goes to `sqlite3`.
     func watchSignals(deleting scratch: String) -> WatchedSignals {
         WatchedSignals([SIGINT, SIGTERM, SIGHUP].filter { !Self.isIgnored($0) }) { [self] number in
-            identifier.withLock { (running) -> Void in
+            processID.withLock { (running) -> Void in
                 guard let process = running else {
                     ScratchDirectory.delete(scratch)
                     _exit(128 + number)
@@ -51,7 +51,7 @@ final class SQLProcess: Sendable {
         let relayed = Result { () throws(ExitFailure) in try relay?.run() }
         var status: Int32 = 0
         while waitpid(process, &status, 0) < 0, errno == EINTR {}
-        identifier.withLock { $0 = nil }
+        processID.withLock { $0 = nil }
         _ = try relayed.get()
         return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
     }
@@ -80,7 +80,7 @@ final class SQLProcess: Sendable {
         let variables = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
         defer { for variable in variables { free(variable) } }
         var process: pid_t = 0
-        let code: Int32 = identifier.withLock { (running) -> Int32 in
+        let code: Int32 = processID.withLock { (running) -> Int32 in
             let code = posix_spawnp(&process, "sqlite3", &actions, nil, arguments, variables)
             if code == 0 { running = process }
             return code

@@ -38,7 +38,7 @@ struct SQLSource {
         self.path = path
         let kind = try DataPath(path)
         switch kind {
-        case _ where point != .end, .continuousBackup: try readPast(at: point, scratch)
+        case _ where point != .end, .continuousBackup: try restoreToPoint(at: point, scratch)
         case .file(let file, _), .tableWithoutLog(let file):
             backupShards = [Shard(name: try StoredTable(path: file).owner.shardName, path: file, replica: nil)]
             kind.warning.map(printWarning)
@@ -48,7 +48,7 @@ struct SQLSource {
         }
     }
 
-    private mutating func readPast(at point: RestorePoint, _ scratch: SQLScratch) throws {
+    private mutating func restoreToPoint(at point: RestorePoint, _ scratch: SQLScratch) throws {
         let source = try RestoreSource([path], point: point)
         let directory = try scratch.path()
         try OutputFile.makeDirectories(directory)
@@ -114,9 +114,9 @@ struct SQLSource {
     func missingShards(_ transfers: [String: KeyTransfers]) -> [String]? {
         guard let cluster else { return nil }
         let held: [KeyBounds] = KeyOwnership(transfers).ranges.flatMap { (name, ranges) -> [KeyBounds] in
-            guard transfers[name]?.incoming == nil else { return ranges }
+            guard transfers[name]?.initialTransfer == nil else { return ranges }
             // A table that has not recorded its key range yet claims all keys, so use its initial range from the map instead.
-            return cluster.shards.filter { $0.name == name && $0.source == nil }.map { KeyBounds(cluster.history.firstRange(of: $0)) }
+            return cluster.shards.filter { $0.name == name && $0.source == nil }.map { KeyBounds(cluster.history.initialRange(of: $0)) }
         }
         return cluster.owners.filter { shard in
             !held.reduce([KeyBounds(shard.keys)]) { rest, range in rest.flatMap { $0.subtracting(range) } }.isEmpty

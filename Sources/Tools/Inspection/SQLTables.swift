@@ -8,7 +8,7 @@ import DecreeStorage
 /// Chooses the tables that a query of `decree sql` needs, and brings them up to date.
 struct SQLTables {
     /// A table, and the key ranges for which it is valid. Nil means all its keys.
-    typealias Part = (table: CurrentTable, ranges: [KeyBounds]?)
+    typealias TableWithRanges = (table: CurrentTable, ranges: [KeyBounds]?)
 
     private let source: SQLSource
     private let scratch: SQLScratch
@@ -23,17 +23,17 @@ struct SQLTables {
     }
 
     /// Returns the table that owns `key`, without opening the other tables. Nil unless the map and that table agree on the owner.
-    func owningTable(of key: [UInt8]) throws -> [Part]? {
+    func owningTable(of key: [UInt8]) throws -> [TableWithRanges]? {
         guard let shard = try source.owner(of: key), let table = try currentTables([shard], key: key).first else { return nil }
         let transfers = table.storedTable.keyTransfers
-        guard !Self.isMoving(transfers), transfers.servedRanges.contains(where: { $0.contains(key) }),
+        guard !Self.hasKeyMoveInProgress(transfers), transfers.servedRanges.contains(where: { $0.contains(key) }),
             source.missingShards([table.name: transfers])?.contains(table.name) != true
         else { return nil }
         return [(table, nil)]
     }
 
     /// The up-to-date tables of all shards, or of `selectedShards`. `allowsPartialAnswer` tolerates missing shards. With `key`, only that key must be current.
-    func all(selectedShards: [String], allowsPartialAnswer: Bool, key: [UInt8]?) throws -> [Part] {
+    func all(selectedShards: [String], allowsPartialAnswer: Bool, key: [UInt8]?) throws -> [TableWithRanges] {
         let (shards, withoutKeys): ([SQLSource.Shard], [String]) = try source.shards()
         if let unknown = selectedShards.first(where: { name in !shards.contains { $0.name == name } }) {
             throw ExitFailure.usage("\(source.path) has no table of '\(unknown)': it has \(NameList.text(shards.map(\.name)))")
@@ -53,23 +53,26 @@ struct SQLTables {
         if let keys = source.restoredTables?.keys { return tables.map { ($0, keys.ranges[$0.name] ?? []) } }
         let holders = source.cluster.map { KeyOwnership(transfers, laggingIn: $0) } ?? KeyOwnership(transfers)
         return tables.map { table in
-            let hasOtherRows = Self.isMoving(table.storedTable.keyTransfers) || holders.laggingShards.contains(table.name)
+            let hasOtherRows = Self.hasKeyMoveInProgress(table.storedTable.keyTransfers) || holders.laggingShards.contains(table.name)
             return (table, hasOtherRows ? holders.ranges[table.name] ?? [] : nil)
         }
     }
 
     /// Whether a split or a merge is in progress, so that two tables may have rows for the same keys.
-    private static func isMoving(_ transfers: KeyTransfers) -> Bool { transfers.all.contains { !$0.hasArrived && $0.stage != .finished } }
+    private static func hasKeyMoveInProgress(_ transfers: KeyTransfers) -> Bool {
+        transfers.all.contains { !$0.hasArrived && $0.stage != .finished }
+    }
 
     private func currentTables(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
         let tables = try caughtUpTables(shards, key: key)
         // To see whether a shard has prepared a transaction, its table must have applied the whole log, not just one key's writes.
         var voters = key == nil ? tables : []
-        let others = Set<String>(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
+        let others = Set<String>(tables.flatMap(\.undecidedTransactions).flatMap(\.participants).map(\.shard)).subtracting(
+            voters.map(\.name))
         if !others.isEmpty { voters += try caughtUpTables(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
         let parts = Dictionary(voters.map { ($0.name, $0.storedTable.openTransactions) }) { $1 }
         for table in tables {
-            let committed = table.undecided.filter { Self.isCommitted($0, parts) }
+            let committed = table.undecidedTransactions.filter { Self.isCommitted($0, parts) }
             try table.finish(committing: Dictionary(committed.map { ($0.id, $0.participants) }) { $1 })
         }
         return tables
@@ -82,9 +85,9 @@ struct SQLTables {
         // All logs are read before the first wait, so that the waits overlap.
         let tables = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
         // Check a running node's tables for damage only after waiting, so that the checks don't use up the node's time to catch up.
-        for table in tables where source.isRunning { try table.follow(since: start, avoidsCopy: isLongRunning) }
+        for table in tables where source.isRunning { try table.catchUpWithRunningNode(since: start, avoidsCopy: isLongRunning) }
         for table in tables { try table.checkForDamage() }
-        for table in tables where !source.isRunning { try table.recover() }
+        for table in tables where !source.isRunning { try table.catchUpWithStoppedNode() }
         return tables
     }
 

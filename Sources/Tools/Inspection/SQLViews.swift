@@ -8,7 +8,7 @@ import Foundation
 /// SQLite resolves an unqualified name to the first attached file that has it. So every name in a table's file needs a view here, which
 /// either covers all shards or fails.
 struct SQLViews {
-    let parts: [SQLTables.Part]
+    let parts: [SQLTables.TableWithRanges]
 
     /// The views with the rows of keys.
     static let keyViews: [String] = mainViews + elementViews + [prefixView]
@@ -33,23 +33,23 @@ struct SQLViews {
         "transaction_floor", "configurations", "replicated_settings", "digits", "refusals",
     ]
     /// The limit on attached databases in the usual builds of SQLite.
-    private static let attachedMax: Int = 10
+    private static let attachedDatabasesMax: Int = 10
 
     /// Whether the rows have to be copied into the shell's own database.
-    var needsCopies: Bool { parts.count > Self.attachedMax }
+    var mustCopyRows: Bool { parts.count > Self.attachedDatabasesMax }
 
     /// The statements that attach or copy the tables, and create the views. `named` has the words in the queries, if they are known.
     func statements(for named: Set<String>?) -> [String] {
         guard parts.count > 1 else { return attachStatements(Self.keyViews + ["guide"]) }
         let views = Self.keyViews + Self.shardViews + ["guide"]
         let refusals: [String] = Self.internalNames.map { name in
-            let advice = needsCopies ? "" : "write SHARD.\(name), or "
+            let advice = mustCopyRows ? "" : "write SHARD.\(name), or "
             return Self.failingView(of: name, "each shard has its own \(name): \(advice)run decree sql --shard SHARD")
         }
-        guard needsCopies else { return attachStatements(views) + refusals }
+        guard mustCopyRows else { return attachStatements(views) + refusals }
         let copied = views.filter { named?.contains($0) ?? !(Self.elementViews + [Self.prefixView]).contains($0) }
         let omitted: [String] = views.filter { !copied.contains($0) }.map {
-            Self.failingView(of: $0, "with more than \(Self.attachedMax) shards, only a query on the command line can read \($0)")
+            Self.failingView(of: $0, "with more than \(Self.attachedDatabasesMax) shards, only a query on the command line can read \($0)")
         }
         return copyStatements(copied) + omitted + refusals
     }
@@ -58,7 +58,7 @@ struct SQLViews {
     /// if a query names these views, since a ledger's other tables would resolve to the first shard alone.
     func ledgerStatements(for named: Set<String>?) -> [String] {
         let replicas = parts.compactMap(\.table.replica)
-        guard !replicas.isEmpty, 2 * parts.count <= Self.attachedMax,
+        guard !replicas.isEmpty, 2 * parts.count <= Self.attachedDatabasesMax,
             named.map({ !$0.isDisjoint(with: Self.ledgerViews) }) ?? (parts.count == 1)
         else {
             let advice = replicas.isEmpty ? "only a node has a ledger: ask the view writes" : "run decree sql --shard SHARD for its ledger"
@@ -88,7 +88,7 @@ struct SQLViews {
         let schemas = parts.map(\.table.name).enumerated().map { taken.insert($1.lowercased()).inserted ? $1 : "\($1).\($0)" }
         return zip(parts, schemas).map { attach($0.table, as: $1) }
             + views.map { view in
-                let selects = zip(parts, schemas).prefix(view == "guide" ? 1 : .max).map { select(view, of: $0, in: $1) }
+                let selects = zip(parts, schemas).prefix(view == "guide" ? 1 : .max).map { selectStatement(view, of: $0, in: $1) }
                 return "CREATE TEMP VIEW \(view) AS \(selects.joined(separator: " UNION ALL "))"
             }
     }
@@ -97,7 +97,7 @@ struct SQLViews {
         var script = ["PRAGMA synchronous = OFF"]
         for (index, part) in parts.enumerated() where !views.isEmpty {
             let copies: [String] = views.filter { index == 0 || $0 != "guide" }.map {
-                (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + select($0, of: part, in: "one")
+                (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + selectStatement($0, of: part, in: "one")
             }
             script += [attach(part.table, as: "one")] + copies + ["DETACH one"]
         }
@@ -114,7 +114,7 @@ struct SQLViews {
         return "ATTACH 'file:\(path)?\(hasWAL ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
     }
 
-    private func select(_ view: String, of part: SQLTables.Part, in schema: String) -> String {
+    private func selectStatement(_ view: String, of part: SQLTables.TableWithRanges, in schema: String) -> String {
         guard view != "guide" else {
             return
                 "SELECT 'writes' AS name, 'who wrote each key and when, from the logs' AS shows UNION ALL SELECT * FROM \(Self.quoted(schema)).guide"

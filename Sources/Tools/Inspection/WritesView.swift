@@ -11,7 +11,7 @@ import DecreeStorage
 /// Fills the SQL view `writes` for `decree sql`, and warns on standard error of any writes that are missing from it.
 final class WritesView {
     private static let wordBytesMax = 1_000
-    private static let wordsMax = 200
+    private static let wordsPerCommandMax = 200
     private static let commandBytesMax = 4_000
 
     let path: String
@@ -106,7 +106,7 @@ final class WritesView {
                 redisSyntaxText: "# expired", commandName: nil)
         }
         let operation = erased.operation
-        let text = operation.text(Quoting(countMax: Self.wordsMax, Self.word)).utf8.prefix(Self.commandBytesMax)
+        let text = operation.text(KeyQuoter(countMax: Self.wordsPerCommandMax, Self.displayedWord)).utf8.prefix(Self.commandBytesMax)
         let flush = operation.isFlush ? operation as? Flush : nil
         hasFlush = hasFlush || flush != nil
         return WriteHistoryDatabase.LoggedCommand(
@@ -117,7 +117,7 @@ final class WritesView {
             commandName: operation.commandNames.last)
     }
 
-    private static func word(_ bytes: Bytes) -> String {
+    private static func displayedWord(_ bytes: Bytes) -> String {
         let name = Database.name(of: bytes)
         return "'\(String(decoding: name.prefix(wordBytesMax), as: UTF8.self))\(name.count > wordBytesMax ? "…" : "")'"
     }

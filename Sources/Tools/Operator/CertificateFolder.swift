@@ -70,11 +70,12 @@ package struct CertificateFolder {
             throw ExitFailure.configuration("\(keyPath) is not there: put the authority's key back to let it sign more certificates")
         }
         return try CertificateMaker(
-            CertificateMaker.Pair(certificate: try String(contentsOfFile: certificatePath, encoding: .utf8), key: key), now: Date())
+            CertificateMaker.CertificateAndKey(certificate: try String(contentsOfFile: certificatePath, encoding: .utf8), key: key),
+            now: Date())
     }
 
     /// Writes a key, readable only by its owner, and then its certificate. An authority counts as created once its certificate exists.
-    private func write(_ pair: CertificateMaker.Pair, _ name: String) throws(ExitFailure) {
+    private func write(_ pair: CertificateMaker.CertificateAndKey, _ name: String) throws(ExitFailure) {
         // Delete any leftover file first, since overwriting it would keep its old permissions.
         unlink("\(path)/\(name).key.part")
         let key = try OutputFile("\(path)/\(name).key", mode: 0o600)

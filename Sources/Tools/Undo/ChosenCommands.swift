@@ -12,14 +12,15 @@ import DecreeStorage
 struct ChosenCommands {
     /// Identifies a command. All parts of a cross-shard transaction have the same ID.
     struct ID: Hashable {
-        private let numbers: SIMD2<UInt64>
+        private let identifyingNumbers: SIMD2<UInt64>
         /// The shard's index, or -1 for a cross-shard transaction.
         private let shard: Int32
         /// The command's position in its entry. -1 stands for the whole entry, and -2 for some part of it.
         fileprivate var position: Int32
 
         fileprivate init(_ origin: CommandOrigin, inShard shard: Int32) {
-            numbers = origin.transaction.map { SIMD2($0.number, $0.coordinator) } ?? SIMD2(origin.slot.rawValue, origin.stamp.rawValue)
+            identifyingNumbers =
+                origin.transaction.map { SIMD2($0.number, $0.coordinator) } ?? SIMD2(origin.slot.rawValue, origin.stamp.rawValue)
             self.shard = origin.transaction == nil ? shard : -1
             position = Int32(clamping: origin.position ?? -1)
         }
@@ -32,7 +33,7 @@ struct ChosenCommands {
     }
 
     /// Identifies the moment at which a shard starts to serve keys that moved from another shard.
-    private struct Arrival: Hashable {
+    private struct KeyArrival: Hashable {
         let shard: UInt32
         let link: KeyTransfer.Link
         let attempt: UInt64
@@ -40,13 +41,13 @@ struct ChosenCommands {
 
     private let choice: CommandChoice
     private let keysMistakenForPatterns: KeyFilter?
-    private let shardNumbers: [String: Int32]
+    private let shardIndexByName: [String: Int32]
     private var ids: Set<ID> = []
     /// The commands to undo for which the log has only the resulting writes, and not the client's request.
     private var effectsOnlyIDs: Set<ID> = []
     /// For each arrival of moved keys in the logs, whether the receiving shard's replay starts before that arrival.
-    private var arrivals: [Arrival: Bool] = [:]
-    private var missingNames: Set<CommandName>
+    private var isReplayedByArrival: [KeyArrival: Bool] = [:]
+    private var namesNotFound: Set<CommandName>
     private var hasTransactionAcrossShards = false
     private var hasPartOfBatchAcrossShards = false
     /// The shards that have a command to undo, and the shards that receive keys in a split or a merge.
@@ -65,17 +66,19 @@ struct ChosenCommands {
         self.choice = choice
         keysMistakenForPatterns = choice.span?.keys.keysMistakenForPatterns
         let shards = Set(logs.map(\.shard)).sorted()
-        shardNumbers = Dictionary(uniqueKeysWithValues: zip(shards, 0...))
-        missingNames = Set(choice.names)
+        shardIndexByName = Dictionary(uniqueKeysWithValues: zip(shards, 0...))
+        namesNotFound = Set(choice.names)
         if let unknown = choice.span?.nodes.subtracting(logs.flatMap(\.nodeNames.values)).min() {
             throw ExitFailure.usage("the source knows no node \(unknown)")
         }
         let namesBySlot = Dictionary(grouping: choice.names, by: \.slot)
         for log in logs {
             var times = try PossibleWriteTimes(in: log, now: now)
-            try log.forEachEntry(meanwhile: meanwhile) { try choose(in: $0, times.next($0), of: log, named: namesBySlot[$0.slot] ?? []) }
+            try log.forEachEntry(meanwhile: meanwhile) {
+                try chooseCommands(in: $0, times.next($0), of: log, named: namesBySlot[$0.slot] ?? [])
+            }
         }
-        if let name = choice.names.first(where: missingNames.contains) {
+        if let name = choice.names.first(where: namesNotFound.contains) {
             throw ExitFailure.configuration(
                 "the source has no command \(name): name one as decree history prints it, or give a source with an older log")
         }
@@ -83,7 +86,7 @@ struct ChosenCommands {
         if ids.isEmpty { shardsToReplay = [] } else { try findUnreplayableParts(in: logs, meanwhile: meanwhile) }
     }
 
-    func id(of origin: CommandOrigin, in shard: String) -> ID { ID(origin, inShard: shardNumbers[shard] ?? 0) }
+    func id(of origin: CommandOrigin, in shard: String) -> ID { ID(origin, inShard: shardIndexByName[shard] ?? 0) }
 
     /// Whether the user chose to undo this command. Choosing one command of a batch chooses the whole batch if the batch was applied as a
     /// unit, or if the shard does not record positions within an entry.
@@ -101,26 +104,28 @@ struct ChosenCommands {
     /// Whether the receiving shard's replay starts before the keys of `departure` arrive. If not, the replay misses some of their writes.
     func isArrivalReplayed(_ departure: KeyTransfer, from shard: String) -> Bool {
         let link: KeyTransfer.Link = if case .mergeInto = departure.link { .mergeFrom(ShardID(name: shard).rawValue) } else { .first }
-        return departure.receiver.flatMap { arrivals[Arrival(shard: $0, link: link, attempt: departure.attempt)] } == true
+        return departure.receiver.flatMap { isReplayedByArrival[KeyArrival(shard: $0, link: link, attempt: departure.attempt)] } == true
     }
 
     private mutating func recordArrival(_ command: TransferCommand, in row: SlottedEntry, of log: ShardLog) {
         guard case .open(let attempt, _, _, _) = command.step else { return }
         shardsToReplay.insert(log.shard)
         // If an `open` step was retried, only its first log entry counts.
-        let arrival = Arrival(shard: ShardID(name: log.shard).rawValue, link: command.link, attempt: attempt)
-        guard arrivals[arrival] == nil else { return }
-        arrivals[arrival] = row.slot > log.first.snapshotSlot ?? Slot(.max)
+        let arrival = KeyArrival(shard: ShardID(name: log.shard).rawValue, link: command.link, attempt: attempt)
+        guard isReplayedByArrival[arrival] == nil else { return }
+        isReplayedByArrival[arrival] = row.slot > log.first.snapshotSlot ?? Slot(.max)
         let stamp = row.entry.stamp.rawValue
         guard case .mergeFrom(let source) = command.link, let span = choice.span, span.times.lowerBound <= stamp,
-            !shardNumbers.keys.contains(where: { ShardID(name: $0).rawValue == source })
+            !shardIndexByName.keys.contains(where: { ShardID(name: $0).rawValue == source })
         else { return }
         incompleteReasons.append(
             "the source lacks the log of a shard that was merged into \(log.shard): give --since \(TimeText.of(stamp + 1)), or the directory of decree backup --follow"
         )
     }
 
-    private mutating func choose(in row: SlottedEntry, _ possibleTimes: ClosedRange<UInt64>, of log: ShardLog, named names: [CommandName])
+    private mutating func chooseCommands(
+        in row: SlottedEntry, _ possibleTimes: ClosedRange<UInt64>, of log: ShardLog, named names: [CommandName]
+    )
         throws
     {
         guard case .command(let bytes) = row.entry.content else { return }
@@ -133,9 +138,9 @@ struct ChosenCommands {
         let node = log.nodeNames[NodeID(rawValue: entry.session.node)] ?? ""
         for command in entry.mutation.loggedCommands {
             let own: [CommandName] = names.filter {
-                $0.isInShard(log.shard, shardCount: shardNumbers.count) && ($0.position ?? command.position) == command.position
+                $0.isInShard(log.shard, shardCount: shardIndexByName.count) && ($0.position ?? command.position) == command.position
             }
-            missingNames.subtract(own)
+            namesNotFound.subtract(own)
             guard try !own.isEmpty || isInSpan(command, from: node) else { continue }
             guard !own.isEmpty || possibleTimes.lowerBound == possibleTimes.upperBound else {
                 throw ExitFailure.configuration(

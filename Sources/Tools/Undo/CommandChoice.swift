@@ -12,9 +12,9 @@ package enum CommandChoice {
     /// The commands in a time range that meet all conditions. An empty list matches everything.
     package struct Span {
         /// The pseudo command name that selects the transactions of an earlier `decree undo`.
-        static let undoName = "UNDO"
+        static let undoCommandName = "UNDO"
         /// The pseudo command name for requests that the log records only by their effects, as `DEL`s and `SET`s that no client sent.
-        static let effectsOnlyName = "EVAL"
+        static let effectsOnlyCommandName = "EVAL"
 
         /// The range that a command's stamp must lie in, in milliseconds since 1970.
         let times: ClosedRange<UInt64>
@@ -32,9 +32,9 @@ package enum CommandChoice {
         }
 
         static func names(of command: LoggedCommand) -> [String] {
-            if command.hasOnlyEffects { return [effectsOnlyName] }
-            return command.writes.last?.operation.writtenKeys.contains(where: TemporaryKeyNames.isMark) == true
-                ? [undoName] : command.commandNames
+            if command.hasOnlyEffects { return [effectsOnlyCommandName] }
+            return command.writes.last?.operation.writtenKeys.contains(where: TemporaryKeyNames.isUndoMarker) == true
+                ? [undoCommandName] : command.commandNames
         }
 
         func matchesKeys(of command: LoggedCommand) -> Bool {

@@ -15,7 +15,7 @@ final class LaterWrites {
         let transfers: KeyTransfers
         var readUpTo: Slot
         /// The databases that were flushed after the replay ended. A nil element stands for all databases.
-        var flushed: Set<Database?> = []
+        var flushedDatabases: Set<Database?> = []
         var hasHandedKeysOver = false
     }
 
@@ -54,7 +54,7 @@ final class LaterWrites {
 
     func hasWritten(_ key: Key) -> Bool {
         writtenKeys.contains(key)
-            || shards.values.contains { !$0.flushed.isDisjoint(with: [nil, Database(of: key)]) && $0.transfers.serves(key) }
+            || shards.values.contains { !$0.flushedDatabases.isDisjoint(with: [nil, Database(of: key)]) && $0.transfers.serves(key) }
     }
 
     /// Whether the key's writes may be in a log that is not being read.
@@ -73,7 +73,7 @@ final class LaterWrites {
                 continue
             }
             writtenKeys.formUnion(keys.filter(formerValues.contains))
-            for case let flush as Flush in command.writes.map(\.operation) { shard.flushed.insert(flush.database) }
+            for case let flush as Flush in command.writes.map(\.operation) { shard.flushedDatabases.insert(flush.database) }
         }
     }
 }

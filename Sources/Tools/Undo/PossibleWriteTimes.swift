@@ -6,7 +6,7 @@ import DecreeStorage
 struct PossibleWriteTimes {
     private let writeTimes: [EntryWriteTimes]
     private let now: UInt64
-    private var earliest: UInt64 = 0
+    private var earliestWriteTime: UInt64 = 0
 
     init(in log: ShardLog, now: UInt64) throws {
         writeTimes = try log.parts.map { try $0.log.entryWriteTimes() }
@@ -17,10 +17,10 @@ struct PossibleWriteTimes {
     mutating func next(_ row: SlottedEntry) -> ClosedRange<UInt64> {
         let stamp = row.entry.stamp.rawValue
         if let correction = writeTimes.lazy.compactMap({ $0.stampCorrection(of: row.slot) }).first {
-            earliest = correction.correctedUnixMilliseconds
+            earliestWriteTime = correction.correctedUnixMilliseconds
         } else if stamp <= now + EntryWriteTimes.clockSkewMillisecondsMax {
-            earliest = stamp
+            earliestWriteTime = stamp
         }
-        return min(earliest, stamp)...stamp
+        return min(earliestWriteTime, stamp)...stamp
     }
 }

@@ -18,10 +18,12 @@ struct ShardLog {
     var end: Slot { parts[parts.count - 1].end }
 
     /// Splits the logs into gapless periods, oldest first. Within a period, keys move only from earlier shards in the list to later ones.
-    static func periods(in past: PastLogs, _ tails: LogTails) -> [[ShardLog]] {
-        var periods: [[ContinuousBackupLogs.Generation]] = []
-        for generation in past.generations { periods.append(((generation.isContinuation ? periods.popLast() : nil) ?? []) + [generation]) }
-        var all = periods.map(logs)
+    static func gaplessPeriods(in past: PastLogs, _ tails: LogTails) -> [[ShardLog]] {
+        var gaplessPeriods: [[ContinuousBackupLogs.Generation]] = []
+        for generation in past.generations {
+            gaplessPeriods.append(((generation.isContinuation ? gaplessPeriods.popLast() : nil) ?? []) + [generation])
+        }
+        var all = gaplessPeriods.map(logs)
         for (index, own) in (all.last ?? []).enumerated() {
             guard let tail = tails.log(of: own.shard) else { continue }
             all[all.count - 1][index].parts.append((tail, tail.slotBeforeFirstEntry, tail.lastSlot))
@@ -45,7 +47,7 @@ struct ShardLog {
     func forEachEntry(meanwhile: (ShardLog, Slot) throws -> Void, _ body: (SlottedEntry) throws -> Void) throws {
         for part in parts {
             var reached = part.start
-            while let entries = try part.log.entryBatch(after: reached, through: part.end) {
+            while let entries = try part.log.nextEntryBatch(after: reached, through: part.end) {
                 try entries.forEach(body)
                 reached = entries[entries.count - 1].slot
                 try meanwhile(self, reached)

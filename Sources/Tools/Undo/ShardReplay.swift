@@ -12,7 +12,7 @@ import DecreeStorage
 /// Replays one shard's log, and records the effects of its writes in `FormerValues`.
 final class ShardReplay: WriteObserver {
     /// The state of a write that has begun, but has not changed anything yet. The write may still be refused.
-    private struct BegunWrite {
+    private struct StartedWrite {
         let isChosen: Bool
         /// If the write is to be undone: the previous values of its keys, except those that an earlier such write has changed.
         var values: [Key: FormerValues.Value] = [:]
@@ -24,7 +24,7 @@ final class ShardReplay: WriteObserver {
 
     /// The commands that count as writes only if they change a key, since their reply tells the client when they did nothing. Workers send
     /// them to empty queues all the time.
-    private static let consumingCommands: Set<String> = [
+    private static let queuePopCommands: Set<String> = [
         "LPOP", "RPOP", "LMPOP", "LMOVE", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "SPOP", "SMOVE", "XREADGROUP", "XCLAIM", "XAUTOCLAIM",
     ]
     private static let keysPerPage = 1000
@@ -34,7 +34,7 @@ final class ShardReplay: WriteObserver {
     private let chosen: ChosenCommands
     private let formerValues: FormerValues
     private let onChosenChange: (TracedWrite) throws -> Void
-    private var begunWrites: [Slot: BegunWrite] = [:]
+    private var startedWrites: [Slot: StartedWrite] = [:]
     /// The first error of a callback. It is kept here, since the table's callbacks can only throw the table's error type.
     private var failure: (any Error)?
 
@@ -83,13 +83,13 @@ final class ShardReplay: WriteObserver {
     }
 
     func willWrite(_ write: TracedWrite, in transfers: KeyTransfers, rows: () -> any ReadableRows) throws {
-        var begun = BegunWrite(isChosen: chosen.contains(write.origin, in: shard))
+        var begun = StartedWrite(isChosen: chosen.contains(write.origin, in: shard))
         if begun.isChosen { try recordingFailure { try saveFormerValues(before: write.operations, &begun, transfers, rows()) } }
-        begunWrites[write.executionSlot] = begun
+        startedWrites[write.executionSlot] = begun
     }
 
     private func saveFormerValues(
-        before operations: [any WriteOperation], _ begun: inout BegunWrite, _ transfers: KeyTransfers, _ rows: any ReadableRows
+        before operations: [any WriteOperation], _ begun: inout StartedWrite, _ transfers: KeyTransfers, _ rows: any ReadableRows
     ) throws {
         let flushed = operations.compactMap { $0 as? Flush }.map(\.database)
         func isFlushed(_ key: Key) -> Bool { flushed.contains { $0 == nil || $0 == DecreeRows.Database(of: key) } && transfers.serves(key) }
@@ -116,11 +116,11 @@ final class ShardReplay: WriteObserver {
             return
         }
         // A multi-step command that started before the first entry of the log is never undone.
-        var begun = begunWrites.removeValue(forKey: write.executionSlot) ?? BegunWrite(isChosen: false)
-        defer { if !isLast { begunWrites[write.executionSlot] = begun } }
+        var begun = startedWrites.removeValue(forKey: write.executionSlot) ?? StartedWrite(isChosen: false)
+        defer { if !isLast { startedWrites[write.executionSlot] = begun } }
         guard begun.isChosen else {
             changes.keys.forEach(formerValues.markAsWritten)
-            if !formerValues.isEmpty, !write.isRefused, !exchange(&begun.isReported, with: true) { markKeys(of: write, transfers) }
+            if !formerValues.isEmpty, !write.isRefused, !exchange(&begun.isReported, with: true) { markKeysAsWritten(of: write, transfers) }
             return
         }
         // A multi-step flush counts from its first step. That step hides all keys, so a client may recreate one before the last.
@@ -141,7 +141,7 @@ final class ShardReplay: WriteObserver {
     }
 
     /// Marks a write's keys as written, even if it changed nothing: a second `DEL` still tells its client that the key is gone.
-    private func markKeys(of write: TracedWrite, _ transfers: KeyTransfers) {
+    private func markKeysAsWritten(of write: TracedWrite, _ transfers: KeyTransfers) {
         for operation in write.operations {
             if let flush = operation as? Flush {
                 formerValues.markAsWritten {
@@ -149,7 +149,7 @@ final class ShardReplay: WriteObserver {
                 }
             }
             let keys = operation.writtenKeys.filter { formerValues.contains($0) && !formerValues.isWrittenSince($0) }
-            if !keys.isEmpty, !operation.commandNames.contains(where: Self.consumingCommands.contains) {
+            if !keys.isEmpty, !operation.commandNames.contains(where: Self.queuePopCommands.contains) {
                 keys.forEach(formerValues.markAsWritten)
             }
         }

@@ -91,7 +91,7 @@ package struct Undo {
     }
 
     private func noteOtherCommands() {
-        let results = CommandChoice.Span.effectsOnlyName
+        let results = CommandChoice.Span.effectsOnlyCommandName
         if keys.isEmpty, !replay.commandCountsInSpan.isEmpty {
             report.note("the span has these commands: \(UndoReport.text(of: replay.commandCountsInSpan))")
         }
@@ -106,7 +106,7 @@ package struct Undo {
     private func unknownWritesNote(_ tails: LogTails) -> String? {
         let count = zip(keys, actions).count { $1 == .conflict && replay.laterWrites.mayHaveMissedWrites($0) }
         guard count > 0 else { return nil }
-        let reason = tails.problems.min { $0.key < $1.key }.map { "\($0): \($1)" } ?? "keys move to another shard"
+        let reason = tails.failureReasonByShard.min { $0.key < $1.key }.map { "\($0): \($1)" } ?? "keys move to another shard"
         return "the last writes of \(counted(count, "key")) are not known, so they count as conflicts (\(reason))"
     }
 
@@ -135,14 +135,14 @@ package struct Undo {
         try replay.laterWrites.catchUp(for: keys)
         guard let times = replay.laterWrites.ownStampRange else { return }
         report.note(
-            "to undo this: --command \(CommandChoice.Span.undoName) --since \(TimeText.of(times.lowerBound)) --until \(TimeText.of(times.upperBound))"
+            "to undo this: --command \(CommandChoice.Span.undoCommandName) --since \(TimeText.of(times.lowerBound)) --until \(TimeText.of(times.upperBound))"
         )
     }
 
     /// The `--since` and `--until` options that select exactly the same commands again. A relative or open-ended time span would select
     /// different commands in the next run.
     private var exactSpanOptions: String {
-        guard let span = choice.span, let times = replay.chosenTimes else { return "" }
+        guard let span = choice.span, let times = replay.chosenTimeRange else { return "" }
         let exact = times.clamped(to: span.times)
         return " --since \(TimeText.of(exact.lowerBound)) --until \(TimeText.of(exact.upperBound))"
     }

@@ -14,7 +14,7 @@ struct UndoReplay {
     let laterWrites: LaterWrites
     let keysWithUnknownFormerValue: Set<Key>
     let commandCountsInSpan: [String: Int]
-    let chosenTimes: ClosedRange<UInt64>?
+    let chosenTimeRange: ClosedRange<UInt64>?
     /// The reasons why the logs may lack some of the commands to undo, in whole or in part.
     private(set) var incompleteReasons: [String]
     /// Whether some keys count as written only because the logs lack a part of their history.
@@ -28,9 +28,9 @@ struct UndoReplay {
         throws
     {
         defer { withExtendedLifetime(past.readLock) {} }
-        let periods = ShardLog.periods(in: past, tails)
+        let gaplessPeriods = ShardLog.gaplessPeriods(in: past, tails)
         var progress = ThrottledProgressLine()
-        let chosen = try ChosenCommands(choice, in: periods.flatMap(\.self), now: now) { log, slot in
+        let chosen = try ChosenCommands(choice, in: gaplessPeriods.flatMap(\.self), now: now) { log, slot in
             progress.print("has searched \(log.progress(at: slot))")
             try tails.fetchNewEntries()
         }
@@ -38,14 +38,14 @@ struct UndoReplay {
         formerValues = FormerValues(try ValueSpool(path: "\(directory)/values", meanwhile: tails.fetchNewEntries))
         laterWrites = LaterWrites(tails, formerValues, temporaryKeys)
         keysWithUnknownFormerValue = chosen.keysWithUnknownFormerValue.filter {
-            !TemporaryKeyNames.isMark($0) && !TemporaryKeyNames.isDraft($0)
+            !TemporaryKeyNames.isUndoMarker($0) && !TemporaryKeyNames.isDraft($0)
         }
         commandCountsInSpan = chosen.commandCountsInSpan
-        chosenTimes = chosen.times
+        chosenTimeRange = chosen.times
         incompleteReasons =
-            try past.warnings + chosen.incompleteReasons + (choice.span.map { try Self.gaps(in: $0.times, past, tails) } ?? [])
+            try past.warnings + chosen.incompleteReasons + (choice.span.map { try Self.gapMessages(in: $0.times, past, tails) } ?? [])
         let table = BackupTable(path: "\(directory)/table.sqlite", environment: ScratchReplay.environment)
-        for (index, logs) in periods.enumerated() {
+        for (index, logs) in gaplessPeriods.enumerated() {
             // Treat all keys as overwritten, since any of them may have been written during a gap in the logs.
             if formerValues.markAsWritten(where: { _ in true }) { hasLogGap = true }
             for log in logs where chosen.shardsToReplay.contains(log.shard) && log.first.snapshotSlot != nil {
@@ -62,7 +62,7 @@ struct UndoReplay {
                 for departure in transfers.all where departure.hasLeft && !chosen.isArrivalReplayed(departure, from: log.shard) {
                     if formerValues.markAsWritten(where: departure.keys.contains) { hasLogGap = true }
                 }
-                if index == periods.count - 1 { laterWrites.follow(log.shard, after: log.end, serving: transfers) }
+                if index == gaplessPeriods.count - 1 { laterWrites.follow(log.shard, after: log.end, serving: transfers) }
                 if replay.hasUnfinishedChosenCommand {
                     incompleteReasons.append("a chosen command has not ended yet in \(log.shard): run this again")
                 }
@@ -71,8 +71,8 @@ struct UndoReplay {
     }
 
     /// Messages about the parts of the time span that the logs do not cover.
-    private static func gaps(in times: ClosedRange<UInt64>, _ past: PastLogs, _ tails: LogTails) throws -> [String] {
-        var gaps: [String] = []
+    private static func gapMessages(in times: ClosedRange<UInt64>, _ past: PastLogs, _ tails: LogTails) throws -> [String] {
+        var gapMessages: [String] = []
         var reached: UInt64?
         for generation in past.generations {
             defer { reached = generation.times.upperBound }
@@ -81,11 +81,11 @@ struct UndoReplay {
                 continue
             }
             let missing = reached.map { "from \(TimeText.of($0)) to" } ?? "up to"
-            gaps.append(
+            gapMessages.append(
                 "the source lacks the commands \(missing) \(TimeText.of(last)): give --since \(TimeText.of(last + 1)), or a source with an older log"
             )
         }
-        guard times.upperBound > reached ?? 0 else { return gaps }
-        return gaps + tails.problems.sorted { $0.key < $1.key }.map { "the last commands of \($0) are not known: \($1)" }
+        guard times.upperBound > reached ?? 0 else { return gapMessages }
+        return gapMessages + tails.failureReasonByShard.sorted { $0.key < $1.key }.map { "the last commands of \($0) are not known: \($1)" }
     }
 }

@@ -68,17 +68,20 @@ final class UndoReport {
         let isTransaction = write.origin.transaction != nil || write.mutation.transaction != nil
         times.extend(to: stamp)
         if commands.insert(id).inserted {
-            let name = hasOnlyEffects ? CommandChoice.Span.effectsOnlyName : all.last.flatMap { CommandChoice.Span.names(of: $0).last }
+            let name =
+                hasOnlyEffects ? CommandChoice.Span.effectsOnlyCommandName : all.last.flatMap { CommandChoice.Span.names(of: $0).last }
             countsByName[name ?? "other", default: 0] += 1
             if isTransaction { transactionCount += 1 }
         }
         lineCount += 1
-        guard isJSON || lineCount <= KeyPlan.namesMax else { return }
+        guard isJSON || lineCount <= KeyPlan.listedKeysMax else { return }
         let texts = all.flatMap(\.writes).map(\.operation.redisText)
         let command = Command(
             time: TimeText.of(stamp), node: node, name: CommandName(shard: shard, write.origin).description,
             commands: texts.flatMap { $0.split(separator: "\n").map(String.init) }, isTransaction: isTransaction)
-        if lineCount <= KeyPlan.namesMax { printNow("\(command.time)  \(node ?? "-")  \(command.name)  \(ShortCommandText.of(texts))") }
+        if lineCount <= KeyPlan.listedKeysMax {
+            printNow("\(command.time)  \(node ?? "-")  \(command.name)  \(ShortCommandText.of(texts))")
+        }
         try addItem(command)
     }
 
@@ -89,7 +92,7 @@ final class UndoReport {
 
     func printCommandCounts() {
         guard let times else { return }
-        if lineCount > KeyPlan.namesMax { printNow("… and \(lineCount - KeyPlan.namesMax) more lines, which --json lists") }
+        if lineCount > KeyPlan.listedKeysMax { printNow("… and \(lineCount - KeyPlan.listedKeysMax) more lines, which --json lists") }
         printNow("commands: \(Self.text(of: countsByName)), from \(TimeText.of(times.lowerBound)) to \(TimeText.of(times.upperBound))")
         guard transactionCount > 0 else { return }
         note(

@@ -5,11 +5,11 @@ import DecreeShardState
 enum CopyCheck {
     /// Returns the violation that the command caused, if any. `transfers` is the state before the command.
     static func problem(_ mutation: Mutation, _ outcome: Outcome, under transfers: KeyTransfers) -> String? {
-        guard let incoming = transfers.incoming, incoming.stage == .copying else { return nil }
+        guard let initialTransfer = transfers.initialTransfer, initialTransfer.stage == .copying else { return nil }
         switch mutation {
         case .removeExpired(let keys, _) where !keys.isEmpty:
             return "splits: \(String(decoding: keys[0], as: UTF8.self)) expires in a copy, while its former shard serves it"
-        case .transfer(.put(incoming.attempt, _, _)) where outcome == .failed(.transferOutdated):
+        case .transfer(.put(initialTransfer.attempt, _, _)) where outcome == .failed(.transferOutdated):
             return "splits: a collection has vanished from the copy, which has to begin again"
         default: return nil
         }

@@ -56,9 +56,9 @@ struct LogReplay: Sendable {
     ) throws -> (SessionCommand, Outcome, hasTakenEffect: Bool)? {
         guard case .command(let bytes) = entry.content else { return nil }
         let command = try SessionCommand(bytes: bytes)
-        let wasKept = table.sessions.session(command.session)?.kept[command.sequence] != nil
+        let wasKept = table.sessions.session(command.session)?.outcomeCache[command.sequence] != nil
         let outcome = try table.apply(command, slot: slot.rawValue, stamp: entry.stamp.rawValue)
-        let isKept = table.sessions.session(command.session)?.kept[command.sequence] != nil
+        let isKept = table.sessions.session(command.session)?.outcomeCache[command.sequence] != nil
         // The command had no effect if a watched key had changed, or if another shard has the key.
         return (command, outcome, isKept && !wasKept && outcome != .transaction(nil) && outcome != .failed(.keysElsewhere))
     }

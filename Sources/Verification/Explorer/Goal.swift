@@ -26,7 +26,7 @@ enum Goal: String, Sendable {
         case .leaseAfterRestart: return follows && after.restarts > 0 && after.readsUntil > .zero
         case .nodeRenewal: if case .node? = turn.received { return follows && after.readsUntil > before.readsUntil } else { return false }
         case .excuse: return event == .heartbeat && hasChosen && after.group.leaseHolders.count < before.group.leaseHolders.count
-        case .newLeader: return after.group.isReadable && after.group.promised != before.group.status.readBallot
+        case .newLeader: return after.group.isReadable && after.group.promised != before.group.status.ballotForReads
         case .newMembers: return after.group.configuration != before.group.configuration
         case .floor: return before.group.level < .floor && after.group.level == .floor
         }

@@ -10,7 +10,7 @@ struct ReplicaState: Hashable {
     var pending: [LedgerWrite] = []
     /// The last slot that the core has released to the table.
     var handed = Slot.none
-    var ledgerReads: [LogRequest] = []
+    var ledgerReads: [PeerLogRequest] = []
     var read: Read?
 
     // History variables. The sets hold numbers from `Vocabulary`.
@@ -68,7 +68,7 @@ struct ReplicaState: Hashable {
     var readsUntil: Instant {
         var current = group
         leases?.update(&current)
-        return current.status.readBallot == nil ? .zero : current.readStatus.leaseEnd ?? .zero
+        return current.status.ballotForReads == nil ? .zero : current.readStatus.leaseEnd ?? .zero
     }
 
     mutating func refill() {

@@ -53,7 +53,7 @@ final class ReplicaTable {
                 votes: state.votes, proposed: state.proposed, claimed: state.claimed, promise: state.ledger.promise,
                 chosenUpTo: Int(state.group.chosenUpTo.rawValue), applied: Int(state.table.rawValue), restarts: state.restarts,
                 horizon: Int(state.group.horizon.rawValue), readsUntil: state.readsUntil,
-                mayRead: state.group.status.readBallot != nil && state.read == nil && Int(state.reads) < scenario.readsMax[node]))
+                mayRead: state.group.status.ballotForReads != nil && state.read == nil && Int(state.reads) < scenario.readsMax[node]))
         var outgoing = Array(repeating: [Int32](), count: Scenario.nodeCount)
         for message in state.sent {
             outgoing[vocabulary.messages[Int(message)].receiver].append(vocabulary.places[Int(message)])

@@ -40,7 +40,7 @@ struct Turn {
         case .ledgerRead:
             let request = state.ledgerReads.removeFirst()
             let rows = state.ledger.rows(from: request.from, through: request.through)
-            try step(.ledgerRead(request, LogRows(entries: rows, compactedUpTo: .none)))
+            try step(.ledgerRead(request, LedgerReadResult(entries: rows, compactedUpTo: .none)))
         case .readBegins(let required): try beginRead(required)
         case .tableAnswers: try tableAnswers()
         case .handover:
@@ -117,7 +117,7 @@ struct Turn {
         try commit(count)
         let receipt = SyncReceipt(committed: state.pending[count - 1])
         state.pending.removeFirst(count)
-        try step(.persisted(receipt))
+        try step(.ledgerSynced(receipt))
     }
 
     private mutating func renumber() {
@@ -165,7 +165,7 @@ struct Turn {
 extension Turn {
     private mutating func beginRead(_ required: Int) throws(Violation) {
         // A holder checks its lease when the read arrives, and a leader when the table has answered.
-        guard let ballot = state.group.status.readBallot, state.group.leads != nil || now < state.readsUntil else { return }
+        guard let ballot = state.group.status.ballotForReads, state.group.leads != nil || now < state.readsUntil else { return }
         state.reads += 1
         // Many events share one unit of time. A message sent earlier in that unit must not count as sent after the read arrived.
         state.read = ReplicaState.Read(
@@ -178,12 +178,12 @@ extension Turn {
         if let leases = state.leases { leases.update(&state.group) }
         if state.group.leads == read.ballot, state.group.leaseHolds(at: now) { return serve(read) }
         state.read?.isConfirming = true
-        try step(.confirmationWanted)
+        try step(.leadershipCheckWanted)
     }
 
     private mutating func settleRead() {
         guard var read = state.read else { return }
-        if read.isConfirming || read.seen == nil, state.group.status.readBallot != read.ballot {
+        if read.isConfirming || read.seen == nil, state.group.status.ballotForReads != read.ballot {
             state.read = nil
         } else if read.seen == nil, state.handed >= read.needs {
             read.seen = state.handed

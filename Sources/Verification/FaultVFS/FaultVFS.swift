@@ -31,7 +31,7 @@ package final class FaultVFS {
     /// Whether files go through `FileLayer`, as in a real node's VFS. Without it, the disk sees each of SQLite's calls.
     let isLayered: Bool
     /// The chunk sizes in which tables opened from now on are synced and truncated.
-    package var pacing: FileLayer.Pacing?
+    package var pacing: FileLayer.WritePacing?
     /// Decides whether a nonblocking read at this offset is refused.
     package var refusal: (Int64) -> NonblockingReads.Refusal? = { _ in nil }
     private let clock: VirtualClock

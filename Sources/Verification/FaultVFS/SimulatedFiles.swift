@@ -75,7 +75,7 @@ package struct SimulatedFiles: StorageFileSystem {
 
     package func tryHardLink(_ path: String, as link: String) {}
 
-    package func smallFile(_ path: String) -> any SmallFile { SimulatedSmallFile(path: path, process: process) }
+    package func makeSmallFile(_ path: String) -> any SmallFile { SimulatedSmallFile(path: path, process: process) }
 
     package func delete(_ path: String) throws(StorageError) {
         try storing("delete", path) { () throws(DiskError) in

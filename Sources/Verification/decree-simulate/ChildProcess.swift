@@ -12,7 +12,7 @@ struct ChildProcess {
     static func run(_ arguments: [String], seconds: Double, each: (String) -> Void = { _ in }) -> ChildProcess {
         var pipes: [Int32] = [0, 0]
         guard pipe(&pipes) == 0, pipes.allSatisfy({ fcntl($0, F_SETFD, FD_CLOEXEC) == 0 }),
-            let child = try? Spawning.start(["decree-simulate"] + arguments, program: "/proc/self/exe", output: .descriptor(pipes[1]))
+            let child = try? ProcessSpawner.start(["decree-simulate"] + arguments, program: "/proc/self/exe", output: .descriptor(pipes[1]))
         else {
             return ChildProcess(lines: ["this program can't be started again"], hasSucceeded: false, signal: nil)
         }

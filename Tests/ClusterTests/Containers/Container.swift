@@ -39,7 +39,7 @@ struct Container: Sendable {
     func removeVolume() throws { try FileManager.default.removeItem(atPath: volume) }
 
     /// Runs a command in the container, as `kubectl exec` does. Its standard output goes to the host file `output`.
-    func run(_ words: [String], output: String? = nil) throws -> (ending: ChildProcess.Ending, output: String) {
+    func run(_ words: [String], output: String? = nil) throws -> (ending: ChildProcess.ExitStatus, output: String) {
         guard let processID else { throw HarnessFailure(description: "\(spec.name) does not run") }
         let redirection = output.map { ["sh", "-c", #"exec "$@" >"$0""#, $0] } ?? []
         let entering = ["nsenter", "--target", "\(processID)", "--mount", "--pid", "--net", "--root"]
@@ -47,7 +47,9 @@ struct Container: Sendable {
     }
 
     /// Runs another container with the same volume, as `docker compose run` does. Its standard input is the host file `input`.
-    func runBeside(_ arguments: [String], variables: [String] = [], input: String) throws -> (ending: ChildProcess.Ending, output: String) {
+    func runBeside(_ arguments: [String], variables: [String] = [], input: String) throws -> (
+        ending: ChildProcess.ExitStatus, output: String
+    ) {
         let words = isolated(["env"] + variables + spec.entrypoint + arguments, processFile: processFile + ".beside")
         return try Program.run(["sh", "-c", #"exec "$@" <"$0""#, input] + words, seconds: 120)
     }
@@ -70,7 +72,7 @@ struct Container: Sendable {
         }
     }
 
-    private func end(by signal: Int32) throws -> ChildProcess.Ending {
+    private func end(by signal: Int32) throws -> ChildProcess.ExitStatus {
         guard let processID, kill(processID, signal) == 0, let ending = cluster.process(node)?.wait(seconds: spec.graceSeconds) else {
             throw HarnessFailure(description: "\(spec.name) does not end by signal \(signal):\n\(cluster.lastLines(node))")
         }

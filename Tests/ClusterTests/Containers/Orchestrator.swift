@@ -67,7 +67,7 @@ final class Orchestrator {
     /// Follows docs/containers.md, "Backup and restore".
     func backUpAndRestore() throws {
         let (file, scratch) = (cluster.directory + "/backup.tar", "TMPDIR=/var/lib/decree")
-        func require(_ run: (ending: ChildProcess.Ending, output: String)) throws {
+        func require(_ run: (ending: ChildProcess.ExitStatus, output: String)) throws {
             try #require(run.ending == .exited(0), "\(run.output)")
         }
         try require(containers[0].run(["env", scratch, "decree", "backup", "--out", "-"], output: file))
@@ -84,7 +84,7 @@ final class Orchestrator {
     }
 
     func expectNothingLeftToDo() throws {
-        var status = (ending: ChildProcess.Ending.exited(1), output: "")
+        var status = (ending: ChildProcess.ExitStatus.exited(1), output: "")
         let isHealthy = try Deadline(60).wait(pollMilliseconds: 500) {
             status = try containers[0].run(["decree", "status", "--check"])
             return status.ending == .exited(0)

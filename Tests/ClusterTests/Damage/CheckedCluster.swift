@@ -25,7 +25,7 @@ final class CheckedCluster {
     func underLoad(_ body: (LoadControl) throws -> Void) throws {
         let keys = try KeySpace(count: 200, prefixes: [.init("a\(outcomes.count):")])
         var load = LoadSettings(endpoints: endpoints(cluster.nodes), keys: keys)
-        (load.isChecked, load.clients) = (true, 8)
+        (load.detectsLostWrites, load.clients) = (true, 8)
         outcomes.append(try load.run(during: body))
     }
 

@@ -36,7 +36,7 @@ struct PageTrial {
     private var model = AnswerModel()
 
     private var victim: Cluster.Node { cluster.nodes[0] }
-    private var ending: ChildProcess.Ending? { cluster.process(victim)?.poll() }
+    private var ending: ChildProcess.ExitStatus? { cluster.process(victim)?.poll() }
 
     /// Consecutive seeds take the kinds of damage in turn. A trial without a seed has no damage, and so checks the model.
     init(_ specimen: PageSpecimen, in cluster: Cluster, seed: UInt64?) {

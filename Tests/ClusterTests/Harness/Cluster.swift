@@ -136,7 +136,7 @@ final class Cluster: Sendable {
     func kill(_ nodes: [Node]) {
         servers.kill(nodes.map(\.name))
         for node in nodes where process(node) != nil {
-            let ending: ChildProcess.Ending? = process(node)?.poll()
+            let ending: ChildProcess.ExitStatus? = process(node)?.poll()
             expect(ending == .signaled(SIGKILL), "\(node.name) had ended by itself: \(String(describing: ending))\n\(lastLines(node))")
         }
     }
@@ -145,7 +145,7 @@ final class Cluster: Sendable {
     func resume(_ node: Node) { process(node)?.signal(SIGCONT) }
 
     /// Sends `SIGTERM`, and returns how the process ended.
-    func terminate(_ node: Node, seconds: Double = 30) -> ChildProcess.Ending? {
+    func terminate(_ node: Node, seconds: Double = 30) -> ChildProcess.ExitStatus? {
         process(node)?.signal(SIGTERM)
         return process(node)?.wait(seconds: seconds)
     }

@@ -8,7 +8,7 @@ struct HarnessFailure: Error, CustomStringConvertible {
 
 extension Program {
     /// Runs a program until it exits, or kills it after `seconds`.
-    static func run(_ arguments: [String], seconds: Double = 30) throws -> (ending: ChildProcess.Ending, output: String) {
+    static func run(_ arguments: [String], seconds: Double = 30) throws -> (ending: ChildProcess.ExitStatus, output: String) {
         let file = FileManager.default.temporaryDirectory.appendingPathComponent("decree-output-\(UUID().uuidString)").path
         defer { unlink(file) }
         let process = try ChildProcess(arguments, standardError: file)

@@ -8,7 +8,7 @@ enum StandInNode {
     /// Runs a tool against the fake node. `replica` adds JSON fields to the status of its one replica.
     static func run(
         _ words: String..., featureLevel: Int = 7, replica: String = ""
-    ) throws -> (ending: ChildProcess.Ending, output: String) {
+    ) throws -> (ending: ChildProcess.ExitStatus, output: String) {
         let ports = FreePorts.pick(3)
         let document = status(ports: ports, featureLevel: featureLevel, replica: replica)
         let reply = Array("$\(document.utf8.count)\r\n\(document)\r\n".utf8)

@@ -46,7 +46,7 @@ extension Cluster {
 extension ClusterTests {
     @Suite("shows a key's past")
     struct KeysPast {
-        @Test(.timeLimit(.minutes(5))) func historyListsEachWriteOfSharedLogEntrySeparately() async throws {
+        @Test(.timeLimit(.minutes(5))) func historyListsBatchedWritesIndividually() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("RPUSH", "list", "a")
@@ -145,7 +145,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func restoreBeforeLongCrossShardFlushRecoversKeys() async throws {
+        @Test(.timeLimit(.minutes(5))) func keysDeletedByLongCrossShardFlushCanBeRestored() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
                 try cluster.startAll()
                 cluster.insist("EVAL", "for i = 1, 3000 do redis.call('SET', 'a' .. i, i) end", "1", "a1")
@@ -229,7 +229,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func sqlBeforeOptionShowsValuePrecedingANonDeferredWrite() async throws {
+        @Test(.timeLimit(.minutes(5))) func sqlWithBeforeOptionShowsTheValueBeforeThatWrite() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
                 try cluster.startAll()
                 cluster.insist("MSET", "a", "0", "n", "0")
@@ -266,7 +266,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func draftKeyInBackupIsNeitherRestoredNorExported() async throws {
+        @Test(.timeLimit(.minutes(3))) func restoreAndExportSkipTemporaryKeysOfUnfinishedRestore() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 cluster.insist("MSET", "kept", "1", "decree-restore:8123456789abcdef", "half")

@@ -153,7 +153,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func undoOrdersCommandThatWaitedForLockByWhenItRan() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoUsesExecutionOrderForCommandDelayedByALock() async throws {
             let shards = "  low: { keys: ..n, nodes: [dc1] }\n  high: { keys: n.., nodes: [dc2] }"
             try await withCluster(try Cluster(shards: shards)) { cluster in
                 try cluster.startAll()
@@ -178,7 +178,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func undoConflictsWithLaterNoOpWritesExceptPopsAndRefusals() async throws {
+        @Test(.timeLimit(.minutes(3))) func laterNoOpWriteConflictsWithUndoUnlessItIsAPopOrWasRefused() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("SET again 1;RPUSH queue 1;HSET hash f 1;SADD set 1;SET flushed 1")
                 try cluster.pipeline("MULTI;DEL again queue;SET hash oops;SADD set 2;EXEC")
@@ -227,7 +227,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func undoRevertsBatchedCrossShardPopsSingly() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoRevertsOnlyTheNamedPopOfACrossShardBatch() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline((1...6).map { "RPUSH z\($0) x y" }.joined(separator: ";"))
                 try cluster.pipeline((1...6).map { "LMPOP 2 a\($0) z\($0) LEFT" }.joined(separator: ";"))
@@ -238,7 +238,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func undoCommandFilterDELSkipsDeletesByOtherCommands() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoFilteredByDELIgnoresKeysDeletedByOtherCommands() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("MSET bad 1 a 1 b 1;XADD x 1-1 f v")
                 let since = cluster.reachedInstant()
@@ -250,7 +250,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func undoReportsGapWhenSourceLacksRemovedShard() async throws {
+        @Test(.timeLimit(.minutes(5))) func undoReportsHistoryGapIfRemovedShardIsMissing() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: '*' }")) { cluster in
                 try cluster.startServing()
                 try cluster.pipeline("SET z old;DEL z")
@@ -346,7 +346,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func undoByTimeRangeSelectsExactKeysAndReportsGaps() async throws {
+        @Test(.timeLimit(.minutes(3))) func undoByTimeRangeMatchesKeysLiterallyAndReportsLogGaps() async throws {
             try await withFollowedNode { cluster, _ in
                 let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
                 let odd: [UInt8] = [0x61, 0xFF, 0x2A]
@@ -380,7 +380,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5))) func longLogStartsNewBackupGenerationAndUndoSpansBoth() async throws {
+        @Test(.timeLimit(.minutes(5))) func undoWorksAcrossTwoBackupGenerations() async throws {
             try await withFollowedNode { cluster, _ in
                 try cluster.pipeline("SET a 1;SET b 1;DEL a b")
                 let mistake = try cluster.lastCommand(of: "a")

@@ -122,7 +122,7 @@ final class ComparingClient {
         func isAboutToExpire(_ reply: Reply) -> Bool { if case .integer(0...1_000) = reply { true } else { false } }
         let deadline = Deadline(60)
         while try isAboutToExpire(askDecree(["PTTL", key])) || isAboutToExpire(redis.ask(["PTTL", key])) {
-            guard !deadline.isPast else { throw HarnessFailure(description: "\(key) does not expire") }
+            guard !deadline.hasPassed else { throw HarnessFailure(description: "\(key) does not expire") }
             pause(milliseconds: 5)
         }
     }
@@ -150,7 +150,7 @@ final class ComparingClient {
     /// Retries until a node answers. Only for reads.
     private func askDecree(_ words: [String]) throws -> Reply {
         let deadline = Deadline(60)
-        while !deadline.isPast {
+        while !deadline.hasPassed {
             try connect()
             let reply = try? decree?.ask(words)
             if let reply, !reply.isRefusal { return reply }
@@ -163,7 +163,7 @@ final class ComparingClient {
     private func connect() throws {
         let deadline = Deadline(60)
         while decree == nil {
-            guard !deadline.isPast else { throw HarnessFailure(description: "no node takes a connection") }
+            guard !deadline.hasPassed else { throw HarnessFailure(description: "no node takes a connection") }
             connectionCount += 1
             decree = try? RESPClient(nodes[(number + connectionCount) % nodes.count], seconds: Self.answerSeconds)
             if (try? decree?.ask(["SELECT", "\(database)"])) == .ok { return }

@@ -28,7 +28,7 @@ package final class Recorder: Sendable {
         package var durableUpTo: [Slot] = []
         package var sealed: [Slot] = []
         package var snapshotProgressCount = 0
-        package var offers: [SnapshotOffer?] = []
+        package var offers: [SnapshotDescriptor?] = []
         package var chunks: [SnapshotChunk?] = []
         package var storedUpTo: [UInt64] = []
         package var installed: [InstalledSnapshot] = []

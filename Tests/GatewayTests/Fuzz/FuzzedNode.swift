@@ -104,7 +104,7 @@ final class EncodingService: CommandService {
         var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
         if slot.isMultiple(of: 2), SessionCommand.needsLimits(bytes) {
             SessionCommand.add(
-                answerBytesMax: 600, workMax: 100, rules: slot.isMultiple(of: 8) ? .fifth : slot.isMultiple(of: 4) ? .fourth : .unmarked,
+                answerBytesMax: 600, workMax: 100, rules: slot.isMultiple(of: 8) ? .level5 : slot.isMultiple(of: 4) ? .level4 : .unmarked,
                 to: &bytes)
         }
         return bytes

@@ -91,7 +91,7 @@ struct ClusterPubSubTests {
         #expect(try network.count(of: "other", at: 0) == 1)
     }
 
-    @Test func lossOnManyChannelsDropsAllButNodeLocalSubscribers() throws {
+    @Test func massMessageLossDropsSubscribersExceptOnNodeLocalChannels() throws {
         var limits = PubSubLimits()
         limits.backlogBytesMax = 1
         limits.lossReportBytesMax = 100

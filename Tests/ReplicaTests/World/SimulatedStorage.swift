@@ -72,7 +72,9 @@ final class SimulatedLedger: LedgerPort {
                 rows.append(SlottedEntry(slot: slot, entry: entry))
                 slot = slot.next
             }
-            life.perform { life.server.handleStorageEvent(.ledgerEntriesRead(request, LogRows(entries: rows, compactedUpTo: .none))) }
+            life.perform {
+                life.server.handleStorageEvent(.ledgerEntriesRead(request, LedgerReadResult(entries: rows, compactedUpTo: .none)))
+            }
         }
     }
 }
@@ -141,7 +143,7 @@ final class SimulatedTable: TablePort {
     }
 
     /// Long reads run one after the other, and ten of them take 100 ms.
-    func readOnView(_ query: Query, at time: ReadTime) {
+    func readOnSeparateThread(_ query: Query, at time: ReadTime) {
         worker.add { [unowned self] in
             let outcome = answer(query, at: time)
             life.machine.world.after(.milliseconds(10)) { [life] in

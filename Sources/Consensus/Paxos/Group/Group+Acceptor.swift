@@ -15,7 +15,7 @@ extension Group {
             return send(.rejection(Rejection(ballot: message.ballot, promised: promised)), to: candidate, &output)
         }
         stepDown(.higherBallot(message.ballot, at: candidate), now, &output)
-        election.reset(at: now)
+        electionTimer.reset(at: now)
         promise(message.ballot, now, &output)
         durability.holdUntilSynced(.promise(message.ballot, to: candidate, from: message.from))
     }
@@ -75,7 +75,7 @@ extension Group {
         guard !message.entries.isEmpty, message.first >= message.ballotFirstSlot,
             message.entries.allSatisfy({ $0.ballot == message.ballot })
         else { return }
-        guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
+        guard tryFollowLeader(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
         let last = message.first.advanced(by: message.entries.count - 1)
         // If too many chosen entries still wait to be applied here, drop the new ones. The leader continues with the other followers.
         guard tableHasCapacity else { return acceptor.recordDropped(upTo: last) }
@@ -87,7 +87,7 @@ extension Group {
         } else if last > acceptor.acceptedUpTo {
             var accepted: [SlottedEntry] = []
             acceptor.accept(message, into: &log, &accepted)
-            acceptor.acceptBuffered(into: &log, &accepted)
+            acceptor.acceptBufferedMessages(into: &log, &accepted)
             writeAcceptance(of: accepted, now, &output)
         } else {
             // All these entries were accepted before, so the leader may have missed the acknowledgement.
@@ -139,17 +139,17 @@ extension Group {
         durability.lastAcceptance = durable
         if leadership?.ballot == message.ballot {
             sendMarks(backedBy: durable, &output)
-            advanceChosen(now, &output)
-        } else if message.ballot == promised, let leader = election.leader {
+            advanceChosenIndex(now, &output)
+        } else if message.ballot == promised, let leader = electionTimer.leader {
             let hasGap = !acceptor.outOfOrderAccepts.isEmpty || message.upTo < acceptor.droppedUpTo
             send(.accepted(Accepted(acknowledgement: message, hasGap: hasGap)), backedBy: durable, to: leader, &output)
             shareAcknowledgement(Accepted(acknowledgement: message, hasGap: false), backedBy: durable, &output)
-            learnEarly(now)
+            learnFromOwnVoteCount(now)
         }
     }
 
     /// Follows the leader of `ballot`. Returns false if a higher ballot is promised, or the message is malformed.
-    mutating func follow(_ ballot: Ballot, first: Slot, leader: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
+    mutating func tryFollowLeader(_ ballot: Ballot, first: Slot, leader: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard ballot >= promised else {
             send(.rejection(Rejection(ballot: ballot, promised: promised)), to: leader, &output)
             return false
@@ -161,8 +161,8 @@ extension Group {
             promise(ballot, now, &output)
         }
         if candidacy != nil { candidacy = nil }
-        if election.leader != leader || election.leaderBallot != ballot { output.notices.append(.follows(leader, ballot)) }
-        election.reset(at: now, leader: leader, ballot: ballot)
+        if electionTimer.leader != leader || electionTimer.leaderBallot != ballot { output.notices.append(.follows(leader, ballot)) }
+        electionTimer.reset(at: now, leader: leader, ballot: ballot)
         if acceptor.ballot != ballot { beginAccepting(at: ballot, first: first) }
         return true
     }
@@ -175,6 +175,6 @@ extension Group {
     /// Advances the chosen index to the one that the leader announced, but only over entries accepted under that leader's ballot.
     mutating func learnChosenIndex(upTo announced: Slot, _ now: Instant) {
         guard chosenUpTo.next >= acceptor.ballotFirstSlot else { return }
-        choose(upTo: min(announced, acceptor.acceptedUpTo), now)
+        markChosen(upTo: min(announced, acceptor.acceptedUpTo), now)
     }
 }

@@ -14,9 +14,10 @@ extension Group {
         let longest = settings.introductionInterval * 10
         // Repeat the introductions less and less often, since those of a thousand groups would slow down a peer that is still starting.
         // Once it is up, that peer introduces itself anyway.
-        let backOff = stage != .notMember ? min((now - election.startupEndsAt) / 2, longest) : catchUp.snapshot == nil ? longest : .zero
+        let backOff =
+            stage != .notMember ? min((now - electionTimer.startupEndsAt) / 2, longest) : catchUp.snapshot == nil ? longest : .zero
         nextIntroductionAt = now + max(backOff, settings.introductionInterval)
-        for node in bootstrap.recipients { introduce(to: node, wantsAnswer: true, &output) }
+        for node in bootstrap.introductionRecipients { sendIntroduction(to: node, wantsAnswer: true, &output) }
         // A non-member asks all nodes again, since one that had no replica may get one later and become leader.
         guard stage != .notMember else { return bootstrap.forgetNodesWithoutReplica() }
         // Try to advance the bootstrap on each tick too, since a group with a single member never receives an introduction.
@@ -28,8 +29,8 @@ extension Group {
         if !isBootstrapped, bootstrap.record(nodesWithoutReplica: node), stage == .bootstrapping { advanceBootstrap(now, &output) }
     }
 
-    func introduce(to node: NodeID, wantsAnswer: Bool, _ output: inout Output) {
-        // A replica announces its bootstrap stage only once the ledger has synced that stage (see `Claim.enter`).
+    func sendIntroduction(to node: NodeID, wantsAnswer: Bool, _ output: inout Output) {
+        // A replica announces its bootstrap stage only once the ledger has synced that stage (see `Claim.enterStage`).
         guard !durability.isStagePending else { return }
         let members: [Configuration.Member] =
             switch stage {
@@ -38,7 +39,7 @@ extension Group {
             case .bootstrapped: chosen.activeMembers
             case .notMember: []
             }
-        let level = stage == .ready ? max(chosen.firstLevel, .floor) : settings.supportedLevel
+        let level = stage == .ready ? max(chosen.initialFeatureLevel, .floor) : settings.supportedLevel
         let message = Introduction(
             stage: stage, members: members, origin: bootstrap.origin, supportedLevel: level,
             rememberedVotes: peers.rememberedVotes(of: node), wantsAnswer: wantsAnswer)
@@ -46,7 +47,7 @@ extension Group {
     }
 
     mutating func handle(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) {
-        if message.wantsAnswer { introduce(to: envelope.from.node, wantsAnswer: false, &output) }
+        if message.wantsAnswer { sendIntroduction(to: envelope.from.node, wantsAnswer: false, &output) }
         if let index = leadership?.index(of: envelope.from.memberID) {
             if message.stage == .notMember, !chosen.isVoter(envelope.from.memberID) { leadership?.followers[index].introducedAt = now }
             if message.stage == .bootstrapped { scheduleEarlyHeartbeat(now) }
@@ -54,9 +55,9 @@ extension Group {
         if isBootstrapped, message.stage == .bootstrapped { return checkMembership(against: message.members, in: envelope, now, &output) }
         switch bootstrap.receive(message, from: envelope.from, configuration: envelope.configuration, &output) {
         case .advance: advanceBootstrap(now, &output)
-        case .enter(let stage, let genesis): enter(stage, genesis: genesis, now, &output)
-        case .leave(let reason): loseMembership(reason, now, &output)
-        case .join: join(message.members, in: envelope, now)
+        case .enterStage(let stage, let genesis): enterStage(stage, genesis: genesis, now, &output)
+        case .loseMembership(let reason): loseMembership(reason, now, &output)
+        case .joinAsLearner: joinAsLearner(message.members, in: envelope, now)
         case nil: break
         }
     }
@@ -72,7 +73,7 @@ extension Group {
         // even if its configuration is no newer than this replica's.
         let isFormer =
             envelope.configuration == chosen.newestConfiguration?.number && chosen.newestConfiguration?.member(identity.node) == nil
-            && election.leader == nil
+            && electionTimer.leader == nil
             && chosen.isMember(identity.memberID)
         guard envelope.configuration > chosen.newestConfiguration?.number ?? 0 || isFormer else { return }
         let own = members.first { $0.node == identity.node }
@@ -88,32 +89,36 @@ extension Group {
 
     private mutating func advanceBootstrap(_ now: Instant, _ output: inout Output) {
         guard let next = bootstrap.nextStage(isStagePending: durability.isStagePending) else { return }
-        enter(next.stage, genesis: next.genesis, now, &output)
+        enterStage(next.stage, genesis: next.genesis, now, &output)
     }
 
-    mutating func enter(_ stage: Stage, genesis: [Configuration.Member], reporter: NodeID? = nil, _ now: Instant, _ output: inout Output) {
+    mutating func enterStage(
+        _ stage: Stage, genesis: [Configuration.Member], reporter: NodeID? = nil, _ now: Instant, _ output: inout Output
+    ) {
         bootstrap.membership = Membership(stage: stage, genesis: genesis, reporter: reporter)
         let first =
             stage == .bootstrapped ? [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: genesis))] : []
         for configuration in first { chosen.add(configuration) }
         var firstSettings: [ChosenSettings] = []
-        if stage == .ready, let level = bootstrap.firstMemberLevels.commonLevel(to: genesis) {
-            chosen.firstLevel = min(level, settings.supportedLevel)
-            firstSettings = [ChosenSettings(slot: .none, settings: ReplicatedSettings(level: chosen.firstLevel, alpha: settings.alpha))]
+        if stage == .ready, let level = bootstrap.firstMemberLevels.commonFeatureLevel(to: genesis) {
+            chosen.initialFeatureLevel = min(level, settings.supportedLevel)
+            firstSettings = [
+                ChosenSettings(slot: .none, settings: ReplicatedSettings(level: chosen.initialFeatureLevel, alpha: settings.alpha))
+            ]
         }
         write(membership: bootstrap.membership, configurations: first, settings: firstSettings, now, &output)
-        durability.holdUntilSynced(.enter(stage))
+        durability.holdUntilSynced(.enterStage(stage))
     }
 
     mutating func handleDurableStage(_ stage: Stage, _ now: Instant, _ output: inout Output) {
         nextIntroductionAt = now
         if stage == .ready { advanceBootstrap(now, &output) }
         if stage == .bootstrapped {
-            election.reset(at: now)
+            electionTimer.reset(at: now)
             output.notices.append(.groupBootstrapped)
         }
         // Announce the new stage now instead of at the next retry. Ask for an answer, since some peers may not have sent anything yet.
-        for node in bootstrap.otherFirstMembers { introduce(to: node, wantsAnswer: true, &output) }
+        for node in bootstrap.otherFirstMembers { sendIntroduction(to: node, wantsAnswer: true, &output) }
     }
 
     /// Stops voting permanently. This replica has lost its promises, so it is safe again only once the group has replaced it.
@@ -122,8 +127,8 @@ extension Group {
         leadership = nil
         candidacy = nil
         catchUp.cancelFetch()
-        if case .notInConfiguration = reason { bootstrap.isExcluded = true }
-        enter(.notMember, genesis: bootstrap.membership.genesis, reporter: reason.reporter, now, &output)
+        if case .notInConfiguration = reason { bootstrap.isLeftOutOfConfiguration = true }
+        enterStage(.notMember, genesis: bootstrap.membership.genesis, reporter: reason.reporter, now, &output)
         output.notices.append(.isNotMember(reason))
     }
 }

@@ -2,14 +2,14 @@
 extension Group {
     /// Whether the log may take more fetched entries. False while too many chosen entries wait for the table to apply them.
     var tableHasCapacity: Bool {
-        let count = unappliedCount
+        let count = unappliedEntryCount
         return count == 0
             || count <= settings.applyQueueEntriesMax * 4
                 && log.byteCount <= min(2 * settings.leaderLogBytesMax, settings.followerLogBytesMax)
     }
 
     /// The number of chosen entries in memory that are not applied yet. Slots that need a snapshot are not counted.
-    var unappliedCount: Int { max(appliedUpTo, log.start.previous).distance(to: chosenUpTo) }
+    var unappliedEntryCount: Int { max(appliedUpTo, log.start.previous).distance(to: chosenUpTo) }
 
     // MARK: Fetching
 
@@ -55,7 +55,7 @@ extension Group {
         let stored = rows.filter { $0.slot > chosenUpTo }
         guard let first = stored.first?.slot, let last = stored.last?.slot else { return }
         for row in stored { log.store(row.entry, at: row.slot) }
-        choose(upTo: last, now)
+        markChosen(upTo: last, now)
         // The same ledger transaction stores the entries and the new chosen index, so they are known to be chosen after a restart.
         write(entries: stored, now, &output)
         durability.holdUntilSynced(.storeFetchedEntries(from: first, upTo: last))
@@ -63,7 +63,7 @@ extension Group {
         extendCandidacy(withProgress: true, now)
         // Under steady writes, a distant follower that fetched only the slots announced as chosen would always lag too far to use the
         // leader's `accept` messages. So after a large answer it also asks for later slots, until the next `accept` leaves no gap.
-        let isChasing = node == election.leader && stored.count >= CatchUp.bulkFetchEntriesMin
+        let isChasing = node == electionTimer.leader && stored.count >= CatchUp.bulkFetchEntriesMin
         let ahead = last.advanced(by: 2 * settings.alpha)
         if catchUp.recordFetchedEntries(from: node, hasMoreMessages: message.hasMoreMessages, chosenUpTo: chosenUpTo, settings, at: now) {
             sendFetch(throughAtLeast: isChasing ? ahead : .none, now, &output)
@@ -79,14 +79,14 @@ extension Group {
             acceptor.skipChosenSlots(to: chosenUpTo, in: log)
             if acceptor.ballot == promised, acceptor.ballot > .zero {
                 var accepted: [SlottedEntry] = []
-                acceptor.acceptBuffered(into: &log, &accepted)
+                acceptor.acceptBufferedMessages(into: &log, &accepted)
                 writeAcceptance(of: accepted, now, &output)
             }
         }
         learnChosenIndex(upTo: acceptor.announcedChosenUpTo, now)
     }
 
-    /// Handles a message from a member of `Peers.newerConfiguration`. This replica was away while members were replaced, so it lacks the
+    /// Handles a message from a member of `KnownPeers.newerConfiguration`. This replica was away while members were replaced, so it lacks the
     /// slots that made the sender a member. It ignores the sender's votes until it has fetched those slots
     /// (docs/internals/membership.md, "Members that were away").
     mutating func receive(fromNewMember envelope: Envelope, _ now: Instant, _ output: inout Output) {
@@ -113,7 +113,7 @@ extension Group {
             // Read only slots that are synced as chosen. In later slots, the ledger may still hold an older value that was not chosen.
             let through = min(message.through, appliableUpTo, log.start.previous)
             guard through >= message.from else { return answer(node, first: message.from, [], &output) }
-            output.reads.append(LogRequest(peer: node, from: message.from, through: through, messageCount: messageCount))
+            output.reads.append(PeerLogRequest(peer: node, from: message.from, through: through, messageCount: messageCount))
         }
     }
 
@@ -129,7 +129,7 @@ extension Group {
         }
     }
 
-    mutating func answerFetch(_ request: LogRequest, with rows: LogRows, _ now: Instant, _ output: inout Output) {
+    mutating func answerFetch(_ request: PeerLogRequest, with rows: LedgerReadResult, _ now: Instant, _ output: inout Output) {
         var entries: [Entry] = []
         for row in rows.entries where row.slot == request.from.advanced(by: entries.count) && row.slot <= request.through {
             entries.append(row.entry)
@@ -144,7 +144,8 @@ extension Group {
         let hasMoreMessages = request.messageCount > 1 && !entries.isEmpty && next <= request.through
         answer(request.peer, first: request.from, entries, compactedUpTo: compactedUpTo, hasMoreMessages: hasMoreMessages, &output)
         guard hasMoreMessages else { return }
-        output.reads.append(LogRequest(peer: request.peer, from: next, through: request.through, messageCount: request.messageCount - 1))
+        output.reads.append(
+            PeerLogRequest(peer: request.peer, from: next, through: request.through, messageCount: request.messageCount - 1))
     }
 
     private func answer(

@@ -2,7 +2,7 @@
 /// (docs/internals/leadership.md, "Slow disks").
 extension Group {
     /// How long this replica's syncs take, if its disk counts as slow.
-    package var slowSyncTime: TimeSpan? { disk.syncTimeIfSlow }
+    package var slowSyncTime: TimeSpan? { diskHealth.syncTimeIfSlow }
 
     /// How long the ledger has been waiting for a sync. Nil unless that exceeds the stall limit.
     package func ledgerStall(at now: Instant) -> TimeSpan? {
@@ -15,15 +15,15 @@ extension Group {
     func reportedSyncTime(at now: Instant) -> TimeSpan { max(effectiveSyncTime, ledgerStall(at: now) == nil ? .zero : settings.stallLimit) }
 
     /// The delay that this replica adds to a write: its disk's sync time, or the stalls of a CPU-starved node if those are longer.
-    private var effectiveSyncTime: TimeSpan { max(disk.syncTime, settings.starvationDelay) }
+    private var effectiveSyncTime: TimeSpan { max(diskHealth.syncTime, settings.starvationDelay) }
 
     mutating func record(syncTime: TimeSpan, _ now: Instant, _ output: inout Output) {
-        let wasSlow = disk.syncTimeIfSlow != nil
-        disk.record(syncTime: syncTime, at: now)
-        if wasSlow != (disk.syncTimeIfSlow != nil) { output.notices.append(.diskChanged(slowSyncTime: disk.syncTimeIfSlow)) }
+        let wasSlow = diskHealth.syncTimeIfSlow != nil
+        diskHealth.record(syncTime: syncTime, at: now)
+        if wasSlow != (diskHealth.syncTimeIfSlow != nil) { output.notices.append(.diskChanged(slowSyncTime: diskHealth.syncTimeIfSlow)) }
     }
 
-    var diskProbeDueAt: Instant { durability.unsyncedSince == nil ? disk.probeDueAt : .distantFuture }
+    var diskProbeDueAt: Instant { durability.unsyncedSince == nil ? diskHealth.probeDueAt : .distantFuture }
 
     /// Measures the disk's sync time when that is due. It rewrites the current promise, which changes nothing but forces a sync.
     mutating func tickDiskProbe(_ now: Instant, _ output: inout Output) {
@@ -32,7 +32,7 @@ extension Group {
 
     /// Whether this leader's disk is slow, and the follower's is at least three times as fast.
     func hasFasterDisk(_ follower: Follower) -> Bool {
-        guard let own = disk.syncTimeIfSlow, disk.suspectedSlowSince != nil, let other = follower.syncTime else { return false }
+        guard let own = diskHealth.syncTimeIfSlow, diskHealth.suspectedSlowSince != nil, let other = follower.syncTime else { return false }
         return other * 3 <= own
     }
 

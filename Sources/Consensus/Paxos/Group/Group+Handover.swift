@@ -11,7 +11,7 @@ extension Group {
         }
         guard now >= current.handoverNotBefore else { return }
         if tryHandOverForConnectivity(now, &output) { return }
-        guard current.isReady, let target = betterLeader(than: current, now) else { return }
+        guard current.isReadyForReads, let target = betterLeader(than: current, now) else { return }
         leadershipBackoff.recordHandover(at: now, settings)
         beginHandover(to: target.node, now, &output)
     }
@@ -89,7 +89,8 @@ extension Group {
     /// Like `isFitSuccessor`, but also accepts a follower whose last reply is older, since a CPU-starved leader reads every reply late. A
     /// reply from before the group became quiescent does not count: the follower may have become starved too since then.
     private func isFitForStarvingLeader(_ follower: Follower, _ now: Instant) -> Bool {
-        canLead(follower) && follower.hasFreeSpace && follower.isCurrent && follower.hasReported(within: settings.peerTimeout, at: now)
+        canLead(follower) && follower.hasFreeSpace && follower.isCurrent
+            && follower.hasAnsweredGroupHeartbeat(within: settings.peerTimeout, at: now)
     }
 
     private func isLiveSuccessor(_ follower: Follower, _ now: Instant) -> Bool {

@@ -7,18 +7,20 @@ extension Group {
         if let stall = ledgerStall(at: now), stall > stallLimit { return resign(.ledgerStalled(stall), now, &output) }
         // If this leader's table has stopped applying entries, resign only if a follower has applied more. Otherwise all replicas are busy
         // with the same slow entry.
-        if let since = table.busySince, now - since > stallLimit,
-            current.followers.contains(where: { canLead($0) && $0.isAhead(of: table.appliedUpTo, for: settings.stallLimit / 2, at: now) })
+        if let since = applyProgress.busySince, now - since > stallLimit,
+            current.followers.contains(where: {
+                canLead($0) && $0.isAhead(of: applyProgress.appliedUpTo, for: settings.stallLimit / 2, at: now)
+            })
         {
             return resign(.tableStalled(now - since), now, &output)
         }
         let heardAt = max(quorumConfirmedAt ?? current.repliesCountFrom, current.repliesCountFrom)
-        if heardAt > current.repliesCountFrom, heardAt > now - settings.baseElectionTimeout { election.resetExtraQuorumWait() }
+        if heardAt > current.repliesCountFrom, heardAt > now - settings.baseElectionTimeout { electionTimer.resetExtraQuorumWait() }
         // On a node that leads many active groups, wait longer before stepping down for lack of a quorum. The replies may just be waiting
         // in this node's queue, and an election would only add load.
         let silenceMax =
             settings.baseElectionTimeout * 2 * max(hasManyActiveLeaders ? 5 : 1, largeEntryTimeoutFactor()) + settings.backoffExtraTime
-        if now - heardAt > silenceMax + election.extraQuorumWait, heardAt != .distantFuture {
+        if now - heardAt > silenceMax + electionTimer.extraQuorumWait, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
         if mayHandOver || current.handover != nil { tickHandover(now, &output) }
@@ -46,7 +48,7 @@ extension Group {
     /// have been elected. Leases that this replica has granted to others just last longer than needed, which does no harm.
     mutating func machinePauseDetected(_ now: Instant) {
         let since = now + TimeSpan(nanoseconds: 1)
-        freshness = Freshness(notBefore: since)
+        tableFreshness = TableFreshness(ignoresProbesBefore: since)
         acceptor.readLease = nil
         leadership?.invalidateLease(before: since)
     }
@@ -56,7 +58,7 @@ extension Group {
         _ now: Instant, hasManyActiveLeaders: Bool = false, askingFor longGrant: TimeSpan? = nil, _ output: inout Output
     ) {
         guard let current = leadership else { return }
-        let isIdle = !hasUnchosenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleThreshold, at: now)
+        let isIdle = !hasUnchosenProposals && current.isReadyForReads && current.hasSentNoEntries(for: settings.idleThreshold, at: now)
         let interval = settings.heartbeatInterval * (hasManyActiveLeaders ? max(3, settings.timeoutBackoffFactor) : isIdle ? 2 : 1)
         let next = settings.nextHeartbeatTime(of: identity.incarnation, after: now, interval)
         if let notice = leadership?.updateWritePauses(at: now, settings) { output.notices.append(notice) }
@@ -79,10 +81,11 @@ extension Group {
         // The leader trusts its lease only for the duration `lease`. Asking for more just keeps the followers from starting an election.
         let longest = longGrant ?? settings.lease * timeoutFactor()
         let askedLease = longest > settings.lease ? longest : lease
-        if current.isReady, let confirmed {
+        if current.isReadyForReads, let confirmed {
             // Update the staleness bound of the leader's own table. All writes acknowledged up to the last moment at which it certainly led
             // are in slots up to `horizon`.
-            freshness.record(probe: holdsLease ? now : min(confirmed, now), requiredSlot: horizon, appliedUpTo: table.appliedUpTo)
+            tableFreshness.record(
+                probe: holdsLease ? now : min(confirmed, now), requiredSlot: horizon, appliedUpTo: applyProgress.appliedUpTo)
         }
         for (index, follower) in current.followers.enumerated() {
             let boot = peers[follower.node]?.boot
@@ -94,13 +97,14 @@ extension Group {
                 ballot: current.ballot, ballotFirstSlot: current.firstSlot, chosenUpTo: announcedChosenUpTo, sentAt: now,
                 lease: askedLease,
                 lastAcknowledged: acknowledged.upTo >= current.firstSlot ? acknowledged : .none,
-                echoedProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAllUpTo: storedByAllUpTo, horizon: horizon)
+                echoedProbe: current.isReadyForReads ? probe : nil, quiescenceOffer: offer, storedByAllUpTo: storedByAllUpTo,
+                horizon: horizon)
             send(.heartbeat(message), to: follower.node, &output)
         }
     }
 
     mutating func handle(_ message: Heartbeat, from leader: NodeID, _ now: Instant, _ output: inout Output) {
-        guard follow(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
+        guard tryFollowLeader(message.ballot, first: message.ballotFirstSlot, leader: leader, now, &output) else { return }
         if message.lastAcknowledged.ballot == acceptor.ballot, message.lastAcknowledged.upTo > acceptor.acceptedUpTo {
             return loseMembership(.olderCopy(.acknowledgement(message.lastAcknowledged.upTo), rememberedBy: leader), now, &output)
         }
@@ -110,7 +114,7 @@ extension Group {
         // Acknowledge slots that came by snapshot or fetch too, since the leader may no longer have them in memory to resend.
         if chosenUpTo >= acceptor.ballotFirstSlot { ensureAcknowledgement(now, &output) }
         requestDroppedEntries(from: leader, now, &output)
-        if let probe = message.echoedProbe { freshness.record(probe: probe, requiredSlot: message.horizon, appliedUpTo: appliedUpTo) }
+        if let probe = message.echoedProbe { tableFreshness.record(probe: probe, requiredSlot: message.horizon, appliedUpTo: appliedUpTo) }
         announcedStoredUpTo = message.storedByAllUpTo ?? .none
         if let lease = acceptor.readLease, now >= lease.endsAt + settings.lease { acceptor.readLease = nil }
         if let offer = message.quiescenceOffer, heartbeatID != nil, appliedUpTo == message.chosenUpTo {
@@ -138,15 +142,15 @@ extension Group {
         // Limit a learner's lag to α slots, since it is promoted to voter only when it is that close to the leader.
         let lagMax = chosen.isVoter(memberID) ? .max : settings.alpha
         if settings.throttlesWritesForCatchUp {
-            leadership?.followers[index].catchUpThrottle.updateShare(
-                leader: table.appliedUpTo, follower: message.appliedUpTo, lagMax: lagMax, at: now)
+            leadership?.followers[index].catchUpThrottle.updateWriteTimeShare(
+                leader: applyProgress.appliedUpTo, follower: message.appliedUpTo, lagMax: lagMax, at: now)
         }
         leadership?.followers[index].updateLagAndConnectivity(
-            leaderApplied: table.appliedUpTo, leaderConnectivity: ownReach, settings, at: now)
+            leaderApplied: applyProgress.appliedUpTo, leaderConnectivity: ownReach, settings, at: now)
         record(message.acknowledgement, of: memberID, at: index, now)
         renewReadLease(at: index, answering: message, now, &output)
         recordQuiescenceReply(in: message, at: index, now)
-        advanceChosen(now, &output)
+        advanceChosenIndex(now, &output)
         if wasSilent || leadership?.followers[index].window.detectLoss(heartbeatSentAt: message.sentAt, at: now) == true {
             resendAfterStall(at: index, now, &output)
         }

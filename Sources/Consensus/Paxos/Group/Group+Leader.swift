@@ -2,7 +2,7 @@ import DecreeInvariants
 
 /// Phase 2 on the leader's side. Each `index` parameter is a follower's position in `Leadership.followers`.
 extension Group {
-    mutating func lead(_ ballot: Ballot, reported: [[SlottedEntry]], _ now: Instant, _ output: inout Output) {
+    mutating func becomeLeader(_ ballot: Ballot, reported: [[SlottedEntry]], _ now: Instant, _ output: inout Output) {
         invariant(ballot == promised, "a leader leads under the ballot that it has promised")
         invariant(!isWitness, "a leader has a table")
         candidacy = nil
@@ -33,13 +33,13 @@ extension Group {
         guard !contents.isEmpty, let entries = leadership?.propose(contents, stamp: stamp) else { return }
         appendAndReplicate(entries, now, &output)
         leadership?.startTimingLeaseHolders(at: now)
-        planMarks(forClientsAt: origins)
+        chooseEarlyLearners(forClientsAt: origins)
     }
 
     /// Appends new entries to the log, and sends them to the followers without waiting for the local write. The leader's own vote counts
     /// only once that write is synced.
     private mutating func appendAndReplicate(_ entries: [SlottedEntry], _ now: Instant, _ output: inout Output) {
-        acceptor.acceptOwn(entries, into: &log)
+        acceptor.acceptOwnProposals(entries, into: &log)
         writeAcceptance(of: entries, now, &output)
         for index in leadership?.followers.indices ?? 0..<0 { replicate(to: index, now, &output) }
     }
@@ -72,7 +72,7 @@ extension Group {
         guard leads != nil else { return countVote(message.acknowledgement, ofPeer: memberID, now) }
         guard let index = leadership?.index(of: memberID), message.acknowledgement.ballot == leadership?.ballot else { return }
         record(message.acknowledgement, of: memberID, at: index, now)
-        advanceChosen(now, &output)
+        advanceChosenIndex(now, &output)
         if message.hasGap { resendAfterGap(after: message.acknowledgement.upTo, index, now, &output) }
         replicate(to: index, now, &output)
     }
@@ -95,7 +95,7 @@ extension Group {
         else {
             return
         }
-        switch leadership?.followers[index].window.planRepair(in: log, settings, at: now) {
+        switch leadership?.followers[index].window.planResend(in: log, settings, at: now) {
         case nil, .wait: break
         case .resend(let last): sendEntries(from: first, through: last, to: index, &output)
         case .assumeLoss: sendEntries(from: first, to: index, &output)
@@ -105,17 +105,17 @@ extension Group {
     /// Resends entries to a follower that has been silent, or that answers heartbeats but acknowledges nothing new.
     mutating func resendAfterStall(at index: Int, _ now: Instant, _ output: inout Output) {
         guard let missing = leadership?.followers[index].acknowledged.next else { return }
-        switch leadership?.followers[index].window.planRepair(in: log, settings, at: now) {
+        switch leadership?.followers[index].window.planResend(in: log, settings, at: now) {
         case nil, .wait: break
         case .resend(let last):
             sendEntries(from: missing, through: last, to: index, &output)
             leadership?.followers[index].window.backOff(settings, at: now)
-        case .assumeLoss: leadership?.followers[index].window.rewind(settings)
+        case .assumeLoss: leadership?.followers[index].window.restartFromAcknowledged(settings)
         }
     }
 
     mutating func recordClosedStream(to node: NodeID, _ now: Instant) {
-        election.recordClosedStream(to: node, at: now)
+        electionTimer.recordClosedStream(to: node, at: now)
         for index in leadership?.followers.indices ?? 0..<0 where leadership?.followers[index].node == node {
             leadership?.followers[index].window.recordClosedStream()
         }
@@ -134,19 +134,19 @@ extension Group {
 
     /// Advances the chosen index. A slot counts as chosen once it has been acknowledged by a quorum of its configuration, and by every
     /// follower that holds a read lease.
-    mutating func advanceChosen(_ now: Instant, _ output: inout Output) {
+    mutating func advanceChosenIndex(_ now: Instant, _ output: inout Output) {
         guard let leadership else { return }
         while true {
             var end = min(acknowledgedByQuorum(of: chosen.configurationGoverning(chosenUpTo.next)), leadership.acknowledgedByLeaseHolders)
             if let last = chosen.lastSlot(governedWith: chosenUpTo.next) { end = min(end, last) }
             guard end > chosenUpTo else { return }
             invariant(end <= chosenUpTo.advanced(by: settings.alpha), "no slot is proposed before its configuration is known")
-            choose(upTo: end, now)
+            markChosen(upTo: end, now)
             if let slot = chosen.configurations.last?.slot, slot >= leadership.firstSlot {
                 return restartPhaseOne(.newConfiguration, now, &output)
             }
             if leadership.ownEntrySlot == nil, chosenUpTo == leadership.lastProposedSlot {
-                return restartPhaseOne(.windowFull, now, &output)
+                return restartPhaseOne(.recoveryWindowFull, now, &output)
             }
         }
     }

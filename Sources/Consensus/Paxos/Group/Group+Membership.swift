@@ -1,6 +1,6 @@
 /// The members that an operator has requested. The request expires soon, since the operator may change their mind. `decree apply` repeats
 /// it until the group has these members.
-struct MemberRequest: Hashable, Sendable {
+struct MembershipRequest: Hashable, Sendable {
     /// The requested members' nodes, ascending.
     let nodes: [NodeID]
     let expiresAt: Instant
@@ -18,7 +18,8 @@ extension Group {
 
     /// Takes the next step in a change of members, which this leader or an earlier one has begun.
     mutating func tickConfiguration(_ now: Instant, _ output: inout Output) {
-        guard let current = leadership, current.isStable, proposalCapacity > 0, let newest = chosen.configurations.last else { return }
+        guard let current = leadership, current.isReadyAndNotHandingOver, proposalCapacity > 0, let newest = chosen.configurations.last
+        else { return }
         if isConfigurationPending {
             return proposeNoOperations(after: current.lastProposedSlot, upTo: newest.slot.advanced(by: settings.alpha - 1), now, &output)
         }
@@ -28,12 +29,12 @@ extension Group {
                 chosen.isMember($0.memberID) || current.timeSinceReply(of: $0, at: now) <= settings.peerTimeout
             }
         }
-        if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
-        guard let learner = newest.configuration.nextLearner, !isChangeInFlight else { return }
+        if let membershipRequest, now < membershipRequest.expiresAt { return changeMembers(to: membershipRequest.nodes, now, &output) }
+        guard let learner = newest.configuration.nextPromotableLearner, !isChangeInFlight else { return }
         let next = newest.configuration.replacingMember(with: Configuration.Member(learner.memberID))
         // If promoting the learner does not enlarge the quorum, no write will wait for it, so it only has to be up to date right now.
         guard hasCaughtUp(learner, now) || next.quorum == newest.configuration.quorum && isNearlyCaughtUp(learner, now) else { return }
-        output.notices.append(.promotes(learner.node))
+        output.notices.append(.promotingLearner(learner.node))
         propose([.configuration(next)], now, &output)
     }
 
@@ -47,23 +48,25 @@ extension Group {
     /// Raises the feature level once every member has said that it supports a higher one.
     mutating func tickFeatureLevel(_ now: Instant, _ output: inout Output) {
         guard let target = nextFeatureLevel(now), !isChangeInFlight, proposalCapacity > 0 else { return }
-        output.notices.append(.raisesLevel(target))
+        output.notices.append(.raisingFeatureLevel(target))
         propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
     }
 
     /// The feature level to raise the group to, or nil. Normally every member must have reported that it supports that level. Two levels
     /// need no report: `floor`, since older releases can't connect, and the level that the first members reported during the bootstrap.
     func nextFeatureLevel(_ now: Instant) -> FeatureLevel? {
-        let certain = max(.floor, chosen.newestConfiguration?.number == 1 ? chosen.firstLevel : .floor)
+        let certain = max(.floor, chosen.newestConfiguration?.number == 1 ? chosen.initialFeatureLevel : .floor)
         if level < certain { return certain }
-        guard leadership?.isStable == true, let supported = leadership?.levelSupportedByAll(at: now, settings) else { return nil }
+        guard leadership?.isReadyAndNotHandingOver == true, let supported = leadership?.levelSupportedByAll(at: now, settings) else {
+            return nil
+        }
         return supported > level ? supported : nil
     }
 
     // MARK: Replacing a member
 
     mutating func proposeReplacement(of node: NodeID, _ now: Instant, _ output: inout Output) -> ReplacementAnswer {
-        guard let current = leadership, current.isStable else { return .refused(.doesNotLead) }
+        guard let current = leadership, current.isReadyAndNotHandingOver else { return .refused(.doesNotLead) }
         guard let newest = chosen.newestConfiguration, newest.member(node) != nil, node != identity.node else {
             return .refused(.isLeaderOrNotMember)
         }
@@ -86,17 +89,17 @@ extension Group {
 
     // MARK: Changing members
 
-    mutating func requestMembers(_ nodes: [NodeID], _ now: Instant, _ output: inout Output) {
+    mutating func requestMembershipChange(_ nodes: [NodeID], _ now: Instant, _ output: inout Output) {
         let refusal = refusal(ofMembers: nodes)
         if refusal == nil {
-            memberRequest = MemberRequest(nodes: nodes, expiresAt: now + settings.memberRequestTimeout)
+            membershipRequest = MembershipRequest(nodes: nodes, expiresAt: now + settings.memberRequestTimeout)
             tickConfiguration(now, &output)
         }
         output.notices.append(.membersWanted(nodes, refusal))
     }
 
     private func refusal(ofMembers nodes: [NodeID]) -> ReplacementRefusal? {
-        guard leadership?.isStable == true, let newest = chosen.newestConfiguration else { return .doesNotLead }
+        guard leadership?.isReadyAndNotHandingOver == true, let newest = chosen.newestConfiguration else { return .doesNotLead }
         guard level >= .floor else { return .changeInFlight }
         let missing = nodes.filter { newest.member($0) == nil }
         let newcomers = missing.compactMap { peers.newcomer(at: $0) }
@@ -138,7 +141,7 @@ extension Group {
             next.append(Configuration.Member(identity.memberID))
         }
         let isDone = next.count == newest.members.count && newest.members.allSatisfy(\.isVoter)
-        if isDone { memberRequest = nil } else { propose(members: next, after: newest, now, &output) }
+        if isDone { membershipRequest = nil } else { propose(members: next, after: newest, now, &output) }
     }
 
     private mutating func propose(members: [Configuration.Member], after newest: Configuration, _ now: Instant, _ output: inout Output) {
@@ -172,27 +175,28 @@ extension Group {
     /// When a learner that hears nothing from a leader asks its peers whether it is still a member. A voter learns that by campaigning.
     var membershipCheckDueAt: Instant {
         guard leads == nil, !isVoter, chosen.isMember(identity.memberID) else { return .distantFuture }
-        return election.lastContactAt + settings.peerTimeout
+        return electionTimer.lastContactAt + settings.peerTimeout
     }
 
     mutating func tickMembershipCheck(_ now: Instant, _ output: inout Output) {
         guard now >= membershipCheckDueAt else { return }
-        election.restartTimeout(from: now)
-        election.forgetLeader()
-        for memberID in otherMemberIDs { introduce(to: memberID.node, wantsAnswer: true, &output) }
+        electionTimer.restartTimeout(from: now)
+        electionTimer.forgetLeader()
+        for memberID in otherMemberIDs { sendIntroduction(to: memberID.node, wantsAnswer: true, &output) }
     }
 
     /// Whether this replica knows that the group has removed it, and no longer needs its files.
     package var isRemovedFromGroup: Bool {
         guard rollbackReporter == nil else { return false }
         return isBootstrapped
-            ? !chosen.isMember(identity.memberID) && chosen.newestConfiguration?.member(identity.node) == nil : bootstrap.isExcluded
+            ? !chosen.isMember(identity.memberID) && chosen.newestConfiguration?.member(identity.node) == nil
+            : bootstrap.isLeftOutOfConfiguration
     }
 }
 
 extension Configuration {
     /// The first learner that can be promoted without the witnesses alone becoming a quorum.
-    fileprivate var nextLearner: Member? { members.first { !$0.isVoter && !(members.filter(\.isVoter) + [$0]).hasWitnessQuorum } }
+    fileprivate var nextPromotableLearner: Member? { members.first { !$0.isVoter && !(members.filter(\.isVoter) + [$0]).hasWitnessQuorum } }
 
     /// The next configuration, in which this member replaces the current one of its node.
     fileprivate func replacingMember(with member: Member) -> Configuration {

@@ -2,15 +2,15 @@ import DecreeInvariants
 
 /// Sends messages, decides which received ones count, and runs the `Handshake`.
 extension Group {
-    func send(_ message: ImmediateMessage, to node: NodeID, _ output: inout Output) { transmit(message.message, to: node, &output) }
+    func send(_ message: ImmediateMessage, to node: NodeID, _ output: inout Output) { appendEnvelope(message.message, to: node, &output) }
 
     /// Sends `prepare`, `promise`, `accepted` or `mark`. These depend on a ledger write, and `durable` proves that it is synced.
     func send(_ message: Message, backedBy durable: DurableClaim, to node: NodeID, _ output: inout Output) {
-        invariant(durable.claim.covers(message), "a message that rests on a write leaves with that write's claim")
-        transmit(message, to: node, &output)
+        invariant(durable.claim.permitsSending(message), "a message that rests on a write leaves with that write's claim")
+        appendEnvelope(message, to: node, &output)
     }
 
-    private func transmit(_ message: Message, to node: NodeID, _ output: inout Output) {
+    private func appendEnvelope(_ message: Message, to node: NodeID, _ output: inout Output) {
         let peer = peers[node]
         let receiver = ReplicaIdentity(node: node, incarnation: peer?.incarnation ?? .unknown, boot: peer?.boot ?? .unknown)
         output.messages.append(
@@ -43,7 +43,7 @@ extension Group {
             // Answer with an introduction, so that the sender can address its next messages correctly, and either side learns if it is no
             // longer a member. Introductions themselves are never answered this way, so this can't loop.
             let mayJoin = bootstrap.recordJoinPoint(envelope) && catchUp.snapshot == nil
-            introduce(
+            sendIntroduction(
                 to: sender.node, wantsAnswer: mayJoin || isBootstrapped && !isKnown && envelope.configuration > newest?.number ?? 0, &output
             )
             return false
@@ -62,7 +62,7 @@ extension Group {
         // Take the group's feature level from this message, since the peer's other messages are ignored. This node still needs the level to
         // know which client commands are allowed.
         if case .introduction(let message) = envelope.message, message.stage == .bootstrapped {
-            bootstrap.learnLevel(of: envelope.from.node, from: message)
+            bootstrap.recordFeatureLevel(of: envelope.from.node, from: message)
         }
         return true
     }
@@ -71,19 +71,19 @@ extension Group {
     /// timed out. If `sender` has not answered, asks it again.
     private mutating func ensureHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard handshake.isRequired else { return true }
-        guard peers[sender]?.hasAnswered == false else { return handshake.hasFinished(with: peers, at: now) }
-        introduce(to: sender, wantsAnswer: true, &output)
+        guard peers[sender]?.hasAnsweredHandshake == false else { return handshake.hasFinished(with: peers, at: now) }
+        sendIntroduction(to: sender, wantsAnswer: true, &output)
         return false
     }
 
-    var handshakeDueAt: Instant { handshake.isRequired && !peers.haveAllAnswered ? nextIntroductionAt : .distantFuture }
+    var handshakeDueAt: Instant { handshake.isRequired && !peers.haveAllAnsweredHandshake ? nextIntroductionAt : .distantFuture }
 
     /// A bootstrapped replica introduces itself until every peer has answered.
     mutating func tickHandshake(_ now: Instant, _ output: inout Output) {
         guard now >= handshakeDueAt else { return }
         peers.removeAll(except: otherMemberIDs.map(\.node))
         nextIntroductionAt = now + handshake.retryInterval(at: now, settings)
-        for peer in peers.peerList where !peer.hasAnswered { introduce(to: peer.node, wantsAnswer: true, &output) }
+        for peer in peers.peerList where !peer.hasAnsweredHandshake { sendIntroduction(to: peer.node, wantsAnswer: true, &output) }
     }
 
     // MARK: Peers' starts
@@ -96,9 +96,9 @@ extension Group {
         if !isBootstrapped { peers.addPeers([sender.node]) }
         guard let known = peers[sender.node] else { return false }
         if envelope.to.boot == identity.boot {
-            if message.rememberedVotes != nil { peers.markAnswered(sender.node) }
+            if message.rememberedVotes != nil { peers.recordHandshakeAnswer(sender.node) }
         } else if handshake.isRequired, !message.wantsAnswer, known.pendingBoot == .unknown {
-            introduce(to: sender.node, wantsAnswer: false, &output)
+            sendIntroduction(to: sender.node, wantsAnswer: false, &output)
         }
         guard sender.boot.hasRandomPart || known.boot.hasRandomPart else { return peers.acceptSenderBoot(sender) }
         let isFirst = known.incarnation != sender.incarnation || known.boot == .unknown
@@ -106,7 +106,7 @@ extension Group {
         // Accept a different boot only if its start count is higher: equal counts mean two copies of one directory. Also refuse a boot
         // without a random part, which comes from an older release that can't open newer files.
         guard isFirst || sender.boot > known.boot && sender.boot.count > known.boot.count else {
-            if message.wantsAnswer { introduce(to: sender.node, wantsAnswer: false, &output) }
+            if message.wantsAnswer { sendIntroduction(to: sender.node, wantsAnswer: false, &output) }
             return false
         }
         // Store the peer's new boot only once the peer has answered a message addressed to its old one. That proves that its ledger knows
@@ -121,7 +121,7 @@ extension Group {
     mutating func handleDurablePeerBoot(_ replica: ReplicaIdentity, _ now: Instant, _ output: inout Output) {
         guard peers.finishStoringBoot(replica) else { return }
         if replica.node == preferredLeader { leadershipBackoff.forgetHandovers() }
-        introduce(to: replica.node, wantsAnswer: false, &output)
+        sendIntroduction(to: replica.node, wantsAnswer: false, &output)
         scheduleEarlyHeartbeat(now)
     }
 }

@@ -41,16 +41,17 @@ extension Group {
     }
 
     private mutating func quiesceIfAgreed(_ now: Instant) {
-        let isAgreed = leadership?.followers.allSatisfy { $0.isQuiescent || isSilent($0, now) } ?? false
+        let isAgreed = leadership?.followers.allSatisfy { $0.isQuiescent || isFollowerSilent($0, now) } ?? false
         quiescence = isAgreed ? quiescence ?? .leads(since: now) : nil
     }
 
     /// Whether the group is idle: its leader has nothing to do but send heartbeats.
     private func isIdleForQuiescence(_ now: Instant) -> Bool {
-        guard let leadership, leadership.isStable, appliedUpTo == leadership.lastProposedSlot, durability.unsyncedSince == nil,
+        guard let leadership, leadership.isReadyAndNotHandingOver, appliedUpTo == leadership.lastProposedSlot,
+            durability.unsyncedSince == nil,
             hasFreeSpace,
             leadership.hasSentNoEntries(for: settings.quiescenceThreshold, at: now), isLeaseRecent(now), !isConfigurationPending,
-            now >= memberRequest?.expiresAt ?? now, nextFeatureLevel(now) == nil
+            now >= membershipRequest?.expiresAt ?? now, nextFeatureLevel(now) == nil
         else { return false }
         return leadership.followers.allSatisfy { follower in
             let isCurrent = follower.acknowledged == leadership.lastProposedSlot && follower.appliedUpTo == leadership.lastProposedSlot
@@ -58,7 +59,7 @@ extension Group {
             let isFaster = hasFasterDisk(follower) || wouldRelieveStarvation(follower, now)
             let mayTakeOver = canLead(follower) && (isPreferred || follower.betterConnectedSince != nil || isFaster)
             guard isVoter(follower) else { return false }
-            if isSilent(follower, now) { return !follower.readLeaseState.holdsLease }
+            if isFollowerSilent(follower, now) { return !follower.readLeaseState.holdsLease }
             // Don't become quiescent while a read lease has yet to be granted or ended, since shared heartbeats can only renew read leases.
             return isCurrent && !mayTakeOver && follower.readLeaseState.holdsLease == shouldHoldLease(follower)
         }
@@ -68,7 +69,9 @@ extension Group {
 
     /// Whether the follower is silent, in which case quiescence does not wait for it. When it returns, it introduces itself or asks for
     /// votes, which wakes the group.
-    private func isSilent(_ follower: Follower, _ now: Instant) -> Bool { !follower.hasReplied(within: settings.peerTimeout, at: now) }
+    private func isFollowerSilent(_ follower: Follower, _ now: Instant) -> Bool {
+        !follower.hasReplied(within: settings.peerTimeout, at: now)
+    }
 }
 
 extension Input {

@@ -33,8 +33,8 @@ extension Group {
     private mutating func grantReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
         guard let followers = leadership?.followers else { return }
         let node = followers[index].node
-        let ends = followers.filter { $0.node != node && isVoter($0) }.compactMap(\.grantEnd)
-        guard let span = settings.readLease(from: now, otherGrants: ends, grantsNeeded: otherVotesNeeded) else { return }
+        let ends = followers.filter { $0.node != node && isVoter($0) }.compactMap(\.grantedLeaseEnd)
+        guard let span = settings.readLease(from: now, otherGrants: ends, followersForQuorum: otherVotesNeeded) else { return }
         recordReadLease(at: index, until: now + settings.grantDuration(for: span))
         guard let slot = leadership?.followers[index].readLeaseState.requiredSlotForLease else { return }
         send(.readGrant(ReadGrant(ballot: reply.ballot, probe: reply.probe, lease: span, requiredSlot: slot)), to: node, &output)
@@ -56,14 +56,16 @@ extension Group {
         for (index, follower) in followers.enumerated() where now >= follower.readLeaseState.endsAt ?? .distantFuture {
             leadership?.followers[index].readLeaseState.endExpiredLease(hasHeldUpWrites: follower.acknowledged < acknowledged, at: now)
         }
-        advanceChosen(now, &output)
+        advanceChosenIndex(now, &output)
     }
 
     // MARK: A follower with a read lease
 
     mutating func handle(_ message: ReadGrant, in envelope: Envelope, _ now: Instant) {
         guard message.ballot == promised, message.ballot == acceptor.ballot, message.ballot.node == envelope.from.node else { return }
-        guard settings.usesLeases, message.probe <= now, message.probe >= freshness.notBefore ?? message.probe else { return }
+        guard settings.usesLeases, message.probe <= now, message.probe >= tableFreshness.ignoresProbesBefore ?? message.probe else {
+            return
+        }
         guard envelope.configuration == configuration?.number, !isChangeInFlight else { return }
         guard acceptor.acceptedUpTo >= message.requiredSlot, chosenUpTo.next >= acceptor.ballotFirstSlot else { return }
         let end = message.probe + message.lease
@@ -73,7 +75,7 @@ extension Group {
 
     /// When this follower's read lease ends. Nil if it has none, or no table to read.
     var readLeaseEnd: Instant? {
-        guard let lease = acceptor.readLease, isBootstrapped, catchUp.snapshot == nil, table.hasReplayedLog else { return nil }
+        guard let lease = acceptor.readLease, isBootstrapped, catchUp.snapshot == nil, applyProgress.hasReplayedLog else { return nil }
         return lease.endsAt
     }
 

@@ -4,9 +4,9 @@ import DecreeInvariants
 /// replica votes as usual, applies nothing, and does not become a candidate.
 extension Group {
     /// The current request for the snapshot that this replica waits for. Nil if it needs none, or knows no peer to ask.
-    package var snapshotNeeded: SnapshotNeed? {
+    package var snapshotNeeded: RequiredSnapshot? {
         guard let awaited = catchUp.snapshot, let peer = awaited.peer ?? snapshotSource else { return nil }
-        return SnapshotNeed(peer: peer, atLeast: awaited.atLeast, replayThrough: log.start.previous)
+        return RequiredSnapshot(peer: peer, atLeast: awaited.atLeast, replayThrough: log.start.previous)
     }
 
     mutating func switchToSnapshot(atLeast slot: Slot, from peer: NodeID, _ now: Instant) {
@@ -21,7 +21,7 @@ extension Group {
     /// not a member. Otherwise the snapshot could record it as bootstrapped, and the older write would then undo that.
     ///
     /// The snapshot must include the configuration that added this replica, so wait until a leader or candidate reports such a slot.
-    mutating func join(_ members: [Configuration.Member], in envelope: Envelope, _ now: Instant) {
+    mutating func joinAsLearner(_ members: [Configuration.Member], in envelope: Envelope, _ now: Instant) {
         guard catchUp.snapshot == nil, !durability.isStagePending, let joinPoint = bootstrap.joinPoint,
             joinPoint.configuration >= envelope.configuration
         else { return }
@@ -47,22 +47,22 @@ extension Group {
     /// that was ahead may be down, and all others may be waiting too. An election then recovers the missing slots from what a quorum has
     /// accepted, as after a restart.
     mutating func continueWithoutSnapshot(_ now: Instant) {
-        guard isVoter, !isWitness, now >= election.leaderTimeoutAt(settings) else { return }
+        guard isVoter, !isWitness, now >= electionTimer.leaderTimeoutAt(settings) else { return }
         if queuedForApplyUpTo >= log.start.previous { catchUp.stopAwaitingSnapshot() }
     }
 
     private var liveFollower: NodeID? {
         otherMemberIDs.first { memberID in
-            guard memberID.node != election.leader, let peer = peers[memberID.node] else { return false }
+            guard memberID.node != electionTimer.leader, let peer = peers[memberID.node] else { return false }
             // Count a peer as up only if it has answered this process's handshake. Its stored record may date from an earlier process.
-            return peer.incarnation == memberID.incarnation && (peer.hasAnswered || !handshake.isRequired)
+            return peer.incarnation == memberID.incarnation && (peer.hasAnsweredHandshake || !handshake.isRequired)
         }?.node
     }
 
     /// The peer to ask for a snapshot. A follower is preferred, since the leader has other work.
     private var snapshotSource: NodeID? {
         let nodes = isBootstrapped ? otherMemberIDs.map(\.node) : bootstrap.otherFirstMembers
-        return liveFollower ?? nodes.first { $0 != election.leader } ?? nodes.first
+        return liveFollower ?? nodes.first { $0 != electionTimer.leader } ?? nodes.first
     }
 
     /// Adopts an installed snapshot. The ledger has already recorded it in a transaction of its own, so there is nothing to write.
@@ -76,8 +76,8 @@ extension Group {
         for adopted in chosen.install(snapshot) { peers.addPeers(adopted.configuration) }
         settings.alpha = chosen.alpha
         durability.snapshotInstalled(upTo: end, chosenUpTo: chosenUpTo)
-        table.advance(to: end, at: now)
-        freshness.recordApplied(upTo: end)
+        applyProgress.advance(to: end, at: now)
+        tableFreshness.recordApplied(upTo: end)
         output.notices.append(.snapshotInstalled(snapshot.slot))
         // If slots are missing between the installed snapshot and the entries in memory, wait for a newer snapshot.
         guard end >= log.start.previous else { return catchUp.awaitSnapshot(atLeast: log.start.previous, at: now) }
@@ -85,18 +85,20 @@ extension Group {
         log.drop(before: end.next)
         finishJoining(as: snapshot.membership, now, &output)
         acceptChosenSlots(now, &output)
-        if let leader = election.leader { fetchMissingSlots(announcedChosenUpTo: acceptor.announcedChosenUpTo, from: leader, now, &output) }
+        if let leader = electionTimer.leader {
+            fetchMissingSlots(announcedChosenUpTo: acceptor.announcedChosenUpTo, from: leader, now, &output)
+        }
     }
 
     /// Makes a learner a member after its first snapshot. A voter that lost its state must not rejoin, so it stays a non-member.
     private mutating func finishJoining(as membership: Membership, _ now: Instant, _ output: inout Output) {
         guard membership.stage == .bootstrapped, stage == .notMember, !durability.isStagePending else { return }
         guard let member = chosen.newestConfiguration?.member(identity.node), member.memberID == identity.memberID, !member.isVoter else {
-            return enter(.notMember, genesis: membership.genesis, now, &output)
+            return enterStage(.notMember, genesis: membership.genesis, now, &output)
         }
         bootstrap.membership = membership
-        election.reset(at: now)
-        for memberID in otherMemberIDs { introduce(to: memberID.node, wantsAnswer: true, &output) }
+        electionTimer.reset(at: now)
+        for memberID in otherMemberIDs { sendIntroduction(to: memberID.node, wantsAnswer: true, &output) }
         output.notices.append(.joined)
     }
 }

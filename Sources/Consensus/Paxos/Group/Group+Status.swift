@@ -6,16 +6,16 @@ extension Group {
     package var isBootstrapped: Bool { stage == .bootstrapped }
     package var promised: Ballot { acceptor.promised }
     package var chosenUpTo: Slot { chosen.upTo }
-    package var queuedForApplyUpTo: Slot { table.queuedForApplyUpTo }
-    package var appliedUpTo: Slot { table.appliedUpTo }
+    package var queuedForApplyUpTo: Slot { applyProgress.queuedForApplyUpTo }
+    package var appliedUpTo: Slot { applyProgress.appliedUpTo }
     /// Since when the table has had entries to apply without making progress. Nil if it has none.
-    package var tableBusySince: Instant? { table.busySince }
+    package var tableBusySince: Instant? { applyProgress.busySince }
     package var level: FeatureLevel { chosen.level }
     package var configuration: Configuration? { chosen.newestConfiguration }
     package var isHandingOver: Bool { leadership?.handover != nil }
     package var lastSlot: Slot { max(log.last, chosenUpTo) }
     package var leads: Ballot? { leadership?.ballot }
-    package var leader: NodeID? { leads != nil ? identity.node : election.leader }
+    package var leader: NodeID? { leads != nil ? identity.node : electionTimer.leader }
     package var hasUnchosenProposals: Bool { leadership.map { chosenUpTo < $0.lastProposedSlot } ?? false }
     /// Whether a chosen configuration does not govern all open slots yet.
     package var isConfigurationPending: Bool { chosen.activeConfigurations.count > 1 }
@@ -51,9 +51,9 @@ extension Group {
         // A removed member names no leader. The leader that it knew may be outdated, and might redirect clients back to it.
         return GroupStatus(
             leads: leads, leader: isMember ? leader : nil, isCandidate: candidacy != nil, isQuiescent: quiescence != nil, stage: stage,
-            isMember: isMember, hasReplayedLog: table.hasReplayedLog, isReadable: isReadable, refusesWrites: refusesWrites,
-            level: isMember ? level : max(level, bootstrap.lowestMemberLevel), firstLevel: chosen.firstLevel,
-            chosenUpTo: chosenUpTo, horizon: horizon, readBallot: readBallot, mayClientsAwaitApply: mayClientsAwaitApply,
+            isMember: isMember, hasReplayedLog: applyProgress.hasReplayedLog, isReadable: isReadable, refusesWrites: refusesWrites,
+            level: isMember ? level : max(level, bootstrap.lowestMemberLevel), initialFeatureLevel: chosen.initialFeatureLevel,
+            chosenUpTo: chosenUpTo, horizon: horizon, ballotForReads: ballotForReads, mayClientsAwaitApply: mayClientsAwaitApply,
             hasUnchosenProposals: hasUnchosenProposals,
             awaitsOwnWrite: ownVoteCompletesQuorum || leadership?.hasUnsentMarks == true, hasApplyBacklog: hasApplyBacklog,
             hasUnsavedChosenIndex: durability.chosenIndexUnsavedSince != nil,
@@ -61,9 +61,9 @@ extension Group {
             proposalByteCapacity: proposalByteCapacity, deadline: deadline)
     }
 
-    private var readBallot: Ballot? { isReadable || readLeaseEnd != nil ? promised : nil }
+    private var ballotForReads: Ballot? { isReadable || readLeaseEnd != nil ? promised : nil }
 
-    private var mayClientsAwaitApply: Bool { leads != nil || acceptor.readLease != nil || acceptor.markedUpTo > appliedUpTo }
+    private var mayClientsAwaitApply: Bool { leads != nil || acceptor.readLease != nil || acceptor.earlyLearningUpTo > appliedUpTo }
 
     /// Whether the leader's own vote would complete a quorum for a slot that is not known to be chosen.
     private var ownVoteCompletesQuorum: Bool {
@@ -81,11 +81,11 @@ extension Group {
 
     package var load: GroupLoad {
         GroupLoad(
-            unappliedSlotCount: unappliedCount, open: chosenUpTo.distance(to: lastSlot),
+            unappliedSlotCount: unappliedEntryCount, open: chosenUpTo.distance(to: lastSlot),
             retainedEntryCount: max(0, log.start.distance(to: appliedUpTo.next)),
             logBytes: log.byteCount, unchosenSlotCount: leadership.map { chosenUpTo.distance(to: $0.lastProposedSlot) } ?? 0,
             outOfOrderAcceptCount: acceptor.outOfOrderAccepts.count, outOfOrderBytes: acceptor.outOfOrderBytes,
-            bytesInFlight: leadership?.followers.map(\.window.bytesInFlight).max() ?? 0, pendingClaims: durability.pendingCount)
+            bytesInFlight: leadership?.followers.map(\.window.bytesInFlight).max() ?? 0, pendingClaims: durability.pendingClaimCount)
     }
 
     /// The followers' progress, as the leader knows it. Empty if this replica does not lead.
@@ -112,7 +112,7 @@ extension Group {
     package var quorumConfirmedAt: Instant? { latestTimeReachedByQuorum { $0.echoedSendTime } }
 
     /// When the leader's lease ends. Nil if this replica has none.
-    var leaseEnd: Instant? { settings.usesLeases ? latestTimeReachedByQuorum { $0.grantEnd } : nil }
+    var leaseEnd: Instant? { settings.usesLeases ? latestTimeReachedByQuorum { $0.grantedLeaseEnd } : nil }
 
     /// Takes a time from each follower with `moment`, and returns the latest time that enough of them have reached to form a quorum with
     /// this leader.
@@ -134,11 +134,11 @@ extension Group {
     package var readStatus: ReadStatus {
         ReadStatus(
             leaseEnd: leaseEnd ?? readLeaseEnd,
-            isCurrentLeader: isReadable && appliedUpTo == horizon, asOf: freshness.asOf)
+            isCurrentLeader: isReadable && appliedUpTo == horizon, freshAsOf: tableFreshness.freshAsOf)
     }
 
     /// Whether this leader may answer reads: it has applied all entries of earlier leaders, and its own first entry.
-    package var isReadable: Bool { leadership?.isReady ?? false }
+    package var isReadable: Bool { leadership?.isReadyForReads ?? false }
 
     package func leaseHolds(at now: Instant) -> Bool { leads != nil && readStatus.leaseHolds(at: now) }
     package func staleness(at now: Instant) -> TimeSpan? { readStatus.staleness(at: now) }

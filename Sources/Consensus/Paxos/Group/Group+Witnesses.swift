@@ -22,13 +22,13 @@ extension Group {
 
     // MARK: A witness that lacks the log
 
-    /// The most configurations that a `LogStart` includes besides the first, so that it fits one message. Older ones govern no open slot.
+    /// The most configurations that a `WitnessLogStart` includes besides the first, so that it fits one message. Older ones govern no open slot.
     private static let logStartConfigurationsMax = 64
 
     /// Returns where the log of the witness at `node` should begin: not before `atLeast`, and early enough for all slots that a full
     /// replica may still fetch from it. Nil if this replica is too far behind to tell.
     /// - Parameter isLogFull: this log is constantly dropping its oldest rows, so the witness could not fetch them in time.
-    package func logStart(for node: NodeID, atLeast: Slot, isLogFull: Bool) -> LogStart? {
+    package func witnessLogStart(for node: NodeID, atLeast: Slot, isLogFull: Bool) -> WitnessLogStart? {
         // The witness's log must not start before the configuration that gave it its current role. From an earlier one, a voter that lost
         // its state could wrongly rejoin as a learner.
         guard isBootstrapped, let member = chosen.newestConfiguration?.member(node), member.isWitness,
@@ -38,7 +38,7 @@ extension Group {
         let slot = max(atLeast, admission.slot, min(stored, chosenUpTo))
         guard slot <= chosenUpTo else { return nil }
         let known = chosen.configurations.filter { $0.slot <= slot }
-        return LogStart(
+        return WitnessLogStart(
             slot: slot, configurations: Array(known.prefix(1) + known.dropFirst().suffix(Self.logStartConfigurationsMax)),
             settings: chosen.settings.filter { $0.slot <= slot })
     }
@@ -48,7 +48,7 @@ extension Group {
     /// When a witness announces its chosen index, unless a leader contacts it first.
     var witnessAnnouncementDueAt: Instant {
         guard isWitness, quiescence == nil, isVoter else { return .distantFuture }
-        return max(max(election.lastContactAt, lastWitnessAnnouncementAt) + settings.electionTimeout, grantedLease.endsAt)
+        return max(max(electionTimer.lastContactAt, lastWitnessAnnouncementAt) + settings.electionTimeout, grantedLease.endsAt)
             + settings.electionJitter
     }
 
@@ -57,7 +57,7 @@ extension Group {
     mutating func tickWitnessAnnouncement(_ now: Instant, _ output: inout Output) {
         guard now >= witnessAnnouncementDueAt else { return }
         lastWitnessAnnouncementAt = now
-        election.forgetLeader()
+        electionTimer.forgetLeader()
         for memberID in otherMemberIDs { send(.preVote(PreVote(ballot: .zero, chosenUpTo: chosenUpTo)), to: memberID.node, &output) }
     }
 }

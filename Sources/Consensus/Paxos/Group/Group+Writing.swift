@@ -7,7 +7,7 @@ extension Group {
     /// - Parameter isAcceptance: the entries are only accepted, not known to be chosen, so the chosen index may wait for a later write.
     mutating func write(
         promise: Ballot? = nil, entries: [SlottedEntry] = [], membership: Membership? = nil, configurations: [ChosenConfiguration] = [],
-        settings: [ChosenSettings] = [], peers: [PeerMemory] = [], isAcceptance: Bool = false, _ now: Instant, _ output: inout Output
+        settings: [ChosenSettings] = [], peers: [StoredPeerRecord] = [], isAcceptance: Bool = false, _ now: Instant, _ output: inout Output
     ) {
         let written = durability.writtenChosenIndex
         let index = written < chosenUpTo && !(isAcceptance && chosenIndexMayLag(now)) ? chosenUpTo : nil
@@ -60,7 +60,7 @@ extension Group {
             case .prepare(let ballot): handleDurableBallot(ballot, durable, now, &output)
             case .promise(let ballot, let candidate, let from): sendPromise(ballot, to: candidate, from: from, backedBy: durable, &output)
             case .accept: accepted = durable
-            case .enter(let stage): handleDurableStage(stage, now, &output)
+            case .enterStage(let stage): handleDurableStage(stage, now, &output)
             case .storePeerBoot(let replica): handleDurablePeerBoot(replica, now, &output)
             case .storeFetchedEntries, .storeChosenRows: break
             }
@@ -70,10 +70,10 @@ extension Group {
 
     /// Renumbers the writes so that the last synced one is 0, and returns the offset that was subtracted. Replicas that differ only in
     /// these numbers behave alike, so a state explorer can treat them as one.
-    package mutating func renumberWrites() -> UInt64 { durability.renumber() }
+    package mutating func renumberWrites() -> UInt64 { durability.renumberWrites() }
 
     /// Marks the slots up to `slot` as chosen. Their entries must be in the log.
-    mutating func choose(upTo slot: Slot, _ now: Instant) {
+    mutating func markChosen(upTo slot: Slot, _ now: Instant) {
         guard slot > chosenUpTo else { return }
         while chosenUpTo < slot {
             let entry = log.chosenEntry(at: chosenUpTo.next)
@@ -92,16 +92,17 @@ extension Group {
 
     mutating func giveToTable(_ now: Instant, _ output: inout Output) {
         guard catchUp.snapshot == nil else { return }
-        table.giveToTable(upTo: min(appliableUpTo, appliedUpTo.advanced(by: settings.applyQueueEntriesMax)), from: log, at: now, &output)
+        applyProgress.giveToTable(
+            upTo: min(appliableUpTo, appliedUpTo.advanced(by: settings.applyQueueEntriesMax)), from: log, at: now, &output)
     }
 
     mutating func recordApplied(upTo slot: Slot, _ now: Instant, _ output: inout Output) {
         invariant(slot <= queuedForApplyUpTo, "what is applied was handed out")
         // Ignore a lower slot: it was reported by a table that a snapshot has since replaced.
         guard slot >= appliedUpTo else { return }
-        table.advance(to: slot, at: now)
+        applyProgress.advance(to: slot, at: now)
         while log.start <= slot, log.count > settings.retainedEntriesMax || log.byteCount > settings.retainedBytesMax { log.dropFirst() }
-        freshness.recordApplied(upTo: slot)
+        tableFreshness.recordApplied(upTo: slot)
         leadership?.recordApplied(upTo: slot)
         if catchUp.waitsForTable, tableHasCapacity { sendFetch(now, &output) }
     }

@@ -13,32 +13,32 @@ package struct Group: Hashable, Sendable {
     let heartbeatID: HeartbeatGroupID?
 
     // The log, and how far it is accepted, chosen, durable and applied.
-    var log: Log
+    var log: InMemoryLog
     var acceptor: Acceptor
     var chosen: ChosenPrefix
     var durability: Durability
-    var disk = DiskHealth()
-    var table: ApplyProgress
+    var diskHealth = DiskHealth()
+    var applyProgress: ApplyProgress
     var catchUp = CatchUp()
     /// The slot that all full replicas have durably stored, according to the leader's last heartbeat (`Heartbeat.storedByAllUpTo`).
     var announcedStoredUpTo = Slot.none
 
     // Membership.
     var bootstrap: Bootstrap
-    var peers: Peers
+    var peers: KnownPeers
     let handshake: Handshake
     /// When the bootstrap or the handshake sends its next introductions.
     var nextIntroductionAt = Instant.zero
-    var memberRequest: MemberRequest?
+    var membershipRequest: MembershipRequest?
 
     // Leadership.
-    var election: ElectionTimer
+    var electionTimer: ElectionTimer
     var leadershipBackoff = LeadershipBackoff()
     var candidacy: Candidacy?
     var leadership: Leadership?
     var quiescence: Quiescence?
     var grantedLease: LeaseGrant
-    var freshness = Freshness()
+    var tableFreshness = TableFreshness()
     var lastWitnessAnnouncementAt = Instant.zero
 
     /// Whether this node's disk has free space beyond its reserve.
@@ -66,21 +66,21 @@ package struct Group: Hashable, Sendable {
         self.settings.alpha = chosen.alpha
         self.preferredLeader = preferredLeader
         self.heartbeatID = heartbeatID
-        log = Log(start: state.chosenUpTo.next)
+        log = InMemoryLog(start: state.chosenUpTo.next)
         for row in state.entries { log.store(row.entry, at: row.slot) }
         acceptor = Acceptor(promised: state.promise, chosenUpTo: state.chosenUpTo)
         durability = Durability(state: state, hasWitnesses: chosen.hasWitnesses, at: now)
-        table = ApplyProgress(appliedUpTo: rolledUpTo ?? appliedUpTo, rollingForwardTo: appliedUpTo)
+        applyProgress = ApplyProgress(appliedUpTo: rolledUpTo ?? appliedUpTo, rollingForwardTo: appliedUpTo)
         bootstrap = Bootstrap(
             identity: identity, origin: state.origin, membership: state.membership, firstMembers: firstMembers, otherNodes: otherNodes,
             supportedLevel: settings.supportedLevel)
         let members =
             chosen.activeConfigurations.flatMap(\.configuration.members).map(\.node)
             + (bootstrap.stage == .bootstrapped ? [] : firstMembers)
-        peers = Peers(of: identity.node, nodes: members, remembering: state.peers)
+        peers = KnownPeers(of: identity.node, nodes: members, remembering: state.peers)
         let earlierProcessesEndedBy = min(earlierProcessesEndedBy ?? now, now)
         let isPreferred = preferredLeader.map { $0 == state.identity.node }
-        election = ElectionTimer(
+        electionTimer = ElectionTimer(
             earlierProcessesEndedBy: earlierProcessesEndedBy, isPreferred: isPreferred, random: random, settings, at: now)
         grantedLease = LeaseGrant(boot: identity.boot, earlierProcessesEndedBy: earlierProcessesEndedBy, settings: settings)
         // The handshake waits for silent peers until leases from before the restart have expired. Nothing can be promised earlier anyway.
@@ -102,26 +102,26 @@ package struct Group: Hashable, Sendable {
             invariant(commands.count <= proposalCapacity, "a leader is given no more than it has room for")
             propose(commands.map { .command($0) }, stamp: stamp, origins: origins, now, &output)
         case .ticked(let random, let mayCampaign, let hasManyActiveLeaders):
-            election.random = random
+            electionTimer.random = random
             tick(now, mayCampaign: mayCampaign, hasManyActiveLeaders: hasManyActiveLeaders, &output)
-        case .persisted(let receipt): handleSyncReceipt(receipt, now, &output)
+        case .ledgerSynced(let receipt): handleSyncReceipt(receipt, now, &output)
         case .applied(let slot): recordApplied(upTo: slot, now, &output)
         case .ledgerRead(let request, let rows): answerFetch(request, with: rows, now, &output)
         case .snapshotInstalled(let snapshot): adoptSnapshot(snapshot, now, &output)
         case .snapshotNotFound: continueWithoutSnapshot(now)
         case .replacementWanted(let node): output.notices.append(.replacement(of: node, proposeReplacement(of: node, now, &output)))
-        case .membersWanted(let nodes): requestMembers(nodes, now, &output)
+        case .membersWanted(let nodes): requestMembershipChange(nodes, now, &output)
         case .hasNoReplica(let node): handleNodeWithoutReplica(node, now, &output)
         case .freeSpaceChanged(let hasFreeSpace): self.hasFreeSpace = hasFreeSpace
         case .streamsChanged(let nodes): connectedPeers = nodes
         case .streamClosed(let node): recordClosedStream(to: node, now)
-        case .readsChanged(let reads): setReadMode(reads)
+        case .readModeChanged(let reads): setReadMode(reads)
         case .machinePauseDetected: machinePauseDetected(now)
-        case .confirmationWanted: confirmLeadership(now, &output)
+        case .leadershipCheckWanted: confirmLeadership(now, &output)
         case .longCommandAnnounced(let byteCount):
             sendHeartbeats(now, askingFor: settings.lease * timeoutFactor(expecting: byteCount), &output)
         case .handoverWanted: handOverToBestSuccessor(now, &output)
-        case .wakeWanted: break
+        case .quiescenceEndWanted: break
         }
         if leads != nil, isConfigurationPending { tickConfiguration(now, &output) }
         if let target = leadership?.handover?.target { completeHandover(to: target, now, &output) }

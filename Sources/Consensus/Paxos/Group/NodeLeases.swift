@@ -7,34 +7,34 @@ package struct NodeLeases: Hashable, Sendable {
     /// What the caller has to do: messages to send, and groups to wake.
     package struct Output: Sendable {
         package var messages: [(message: NodeMessage, to: NodeID)] = []
-        /// The numbers of the groups that have to leave quiescence, by `Input.wakeWanted`. Ascending. A delay in waking them is safe.
+        /// The numbers of the groups that have to leave quiescence, by `Input.quiescenceEndWanted`. Ascending. A delay in waking them is safe.
         package var wake: [UInt16] = []
     }
 
     private struct LedGroup: Hashable, Sendable {
         let since: Instant
         /// How many followers make a quorum with the leader.
-        let grantsNeeded: Int
-        var followers: [Grantor]
+        let followersForQuorum: Int
+        var followers: [LeaseGrantor]
 
         /// When the lease ends. It is zero without the grants of a quorum.
         var leaseEnd: Instant {
-            guard grantsNeeded > 0 else { return .distantFuture }
-            let ends = followers.lazy.map(\.grantEnd)
-            return ends.filter { end in ends.count { $0 >= end } >= grantsNeeded }.max() ?? .zero
+            guard followersForQuorum > 0 else { return .distantFuture }
+            let ends = followers.lazy.map(\.grantedLeaseEnd)
+            return ends.filter { end in ends.count { $0 >= end } >= followersForQuorum }.max() ?? .zero
         }
     }
 
-    private struct Grantor: Hashable, Sendable {
+    private struct LeaseGrantor: Hashable, Sendable {
         let node: NodeID
         var echoedSendTime: Instant
-        var grantEnd: Instant
+        var grantedLeaseEnd: Instant
         var repliedAt: Instant
         /// When the follower's read lease ends. Nil if it has none.
         var readLeaseEnd: Instant?
     }
 
-    private struct Probe: Hashable, Sendable {
+    private struct PeerClockReading: Hashable, Sendable {
         let time: ProcessTime
         let arrivedAt: Instant
     }
@@ -56,10 +56,10 @@ package struct NodeLeases: Hashable, Sendable {
     /// The quiescent groups that this node leads and follows, by `HeartbeatGroupID.number`.
     private var ledGroups: [UInt16: LedGroup] = [:]
     private var followedGroups: [UInt16: FollowedGroup] = [:]
-    private var probes: [NodeID: Probe] = [:]
+    private var newestProbes: [NodeID: PeerClockReading] = [:]
     /// For each peer, a clock reading that can be echoed only after expired leases are renewed. A newer reading does not replace it:
     /// otherwise the stored one might always be too recent to echo.
-    private var waitingProbes: [NodeID: Probe] = [:]
+    private var probesAwaitingLease: [NodeID: PeerClockReading] = [:]
     /// No lease is trusted before this moment, since it may predate a pause of the machine.
     private var trustsLeasesFrom = Instant.zero
 
@@ -79,19 +79,22 @@ package struct NodeLeases: Hashable, Sendable {
         switch quiescence {
         case .leads(let since):
             guard let leadership = group.leadership, let configuration = group.configuration else { return }
-            let followers = leadership.followers.compactMap { peer -> Grantor? in
-                guard peer.isQuiescent, let echoedSendTime = peer.echoedSendTime, let end = peer.grantEnd, let repliedAt = peer.repliedAt
+            let followers = leadership.followers.compactMap { peer -> LeaseGrantor? in
+                guard peer.isQuiescent, let echoedSendTime = peer.echoedSendTime, let end = peer.grantedLeaseEnd,
+                    let repliedAt = peer.repliedAt
                 else {
                     return nil
                 }
-                return Grantor(
-                    node: peer.node, echoedSendTime: echoedSendTime, grantEnd: end, repliedAt: repliedAt,
+                return LeaseGrantor(
+                    node: peer.node, echoedSendTime: echoedSendTime, grantedLeaseEnd: end, repliedAt: repliedAt,
                     readLeaseEnd: peer.readLeaseState.endsAt)
             }
-            ledGroups[number] = LedGroup(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
+            ledGroups[number] = LedGroup(
+                since: since, followersForQuorum: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
         case .follows(let leader, let heartbeatID):
             followedGroups[number] = FollowedGroup(
-                leader: leader, heartbeatID: heartbeatID, lastContactAt: group.election.lastContactAt, readLease: group.acceptor.readLease,
+                leader: leader, heartbeatID: heartbeatID, lastContactAt: group.electionTimer.lastContactAt,
+                readLease: group.acceptor.readLease,
                 wakesWhenStarvationEnds: group.preferredLeader == group.identity.node && group.settings.starvationFactor > 1)
         }
     }
@@ -111,17 +114,17 @@ package struct NodeLeases: Hashable, Sendable {
             guard let index = group.leadership?.followers.firstIndex(where: { $0.node == follower.node }) else { continue }
             if group.leadership?.followers[index].echoedSendTime != follower.echoedSendTime { isRenewed = true }
             group.leadership?.followers[index].recordSharedHeartbeatReply(
-                echoedSendTime: follower.echoedSendTime, grantEnd: follower.grantEnd, repliedAt: follower.repliedAt)
+                echoedSendTime: follower.echoedSendTime, grantedLeaseEnd: follower.grantedLeaseEnd, repliedAt: follower.repliedAt)
             if let end = follower.readLeaseEnd { group.recordReadLease(at: index, until: end) }
         }
         if isRenewed, let quorumConfirmedAt = group.quorumConfirmedAt, quorumConfirmedAt < .distantFuture {
-            group.recordFreshness(asOf: quorumConfirmedAt)
+            group.recordFreshness(freshAsOf: quorumConfirmedAt)
         }
         guard let entry = followedGroups[number] else { return }
-        group.grantedLease.extend(for: group.election.leaderBallot, until: entry.grantedUntil)
-        group.election.restartTimeout(from: entry.lastContactAt)
+        group.grantedLease.extend(for: group.electionTimer.leaderBallot, until: entry.grantedUntil)
+        group.electionTimer.restartTimeout(from: entry.lastContactAt)
         group.acceptor.readLease = entry.readLease
-        if let probe = entry.echoedProbe { group.recordFreshness(asOf: probe) }
+        if let probe = entry.echoedProbe { group.recordFreshness(freshAsOf: probe) }
     }
 
     // MARK: Time
@@ -131,7 +134,7 @@ package struct NodeLeases: Hashable, Sendable {
         settings.timeoutBackoffFactor = backoff
         guard now >= trustsLeasesFrom else { return Output(wake: (Array(ledGroups.keys) + followedGroups.keys).sorted()) }
         var output = Output()
-        var named: [NodeID: GroupSet] = [:]
+        var named: [NodeID: GroupBitSet] = [:]
         var withHolders: [UInt16] = []
         var firstLeaseEnd = Instant.distantFuture
         let (lapsedBefore, silentBefore) = (now - settings.backoffExtraTime, now - settings.peerTimeout)
@@ -139,7 +142,7 @@ package struct NodeLeases: Hashable, Sendable {
             let leaseEnd = entry.leaseEnd
             if leaseEnd > lapsedBefore, entry.followers.allSatisfy({ $0.repliedAt >= silentBefore }) {
                 firstLeaseEnd = min(firstLeaseEnd, leaseEnd)
-                for follower in entry.followers { named[follower.node, default: GroupSet()].insert(number) }
+                for follower in entry.followers { named[follower.node, default: GroupBitSet()].insert(number) }
                 if now < leaseEnd, entry.followers.contains(where: { $0.readLeaseEnd != nil }) { withHolders.append(number) }
             } else {
                 output.wake.append(number)
@@ -166,11 +169,11 @@ package struct NodeLeases: Hashable, Sendable {
     /// Returns the peer's clock reading (probe) for the next heartbeat to echo. The reading must have arrived before `leaseEnd`, while this
     /// node certainly still led all groups in that heartbeat.
     private mutating func takeProbeToEcho(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
-        guard let newest = probes[node] else { return nil }
-        let waiting = waitingProbes.removeValue(forKey: node) ?? newest
+        guard let newest = newestProbes[node] else { return nil }
+        let waiting = probesAwaitingLease.removeValue(forKey: node) ?? newest
         if newest.arrivedAt < leaseEnd { return newest.time }
         let isConfirmed = waiting.arrivedAt < leaseEnd
-        waitingProbes[node] = isConfirmed ? newest : waiting
+        probesAwaitingLease[node] = isConfirmed ? newest : waiting
         return isConfirmed ? waiting.time : nil
     }
 
@@ -179,9 +182,9 @@ package struct NodeLeases: Hashable, Sendable {
         for number in numbers {
             guard let entry = ledGroups[number] else { continue }
             for (index, follower) in entry.followers.enumerated() {
-                var ends: [Instant] { entry.followers.filter { $0.node != follower.node }.map(\.grantEnd) }
-                guard let end = follower.readLeaseEnd, let start = probes[follower.node]?.arrivedAt,
-                    let span = settings.readLease(from: start, otherGrants: ends, grantsNeeded: entry.grantsNeeded)
+                var ends: [Instant] { entry.followers.filter { $0.node != follower.node }.map(\.grantedLeaseEnd) }
+                guard let end = follower.readLeaseEnd, let start = newestProbes[follower.node]?.arrivedAt,
+                    let span = settings.readLease(from: start, otherGrants: ends, followersForQuorum: entry.followersForQuorum)
                 else { continue }
                 ledGroups[number]?.followers[index].readLeaseEnd = max(end, start + settings.grantDuration(for: span))
                 grants[follower.node, default: NodeReadGrants(lease: span)].insert(number, lease: span)
@@ -206,7 +209,7 @@ package struct NodeLeases: Hashable, Sendable {
     }
 
     private mutating func grantLeases(_ message: NodeHeartbeat, to leader: NodeID, _ now: Instant) -> NodeHeartbeatReply {
-        var granted = GroupSet()
+        var granted = GroupBitSet()
         let until = now + settings.grantDuration(for: message.lease)
         let probe = message.echoedProbe.flatMap { $0.process == process ? $0.instant : nil }
         followedGroups.mutateValues { _, entry in
@@ -230,14 +233,14 @@ package struct NodeLeases: Hashable, Sendable {
     private mutating func renewLeases(_ message: NodeHeartbeatReply, from node: NodeID, _ now: Instant) -> [UInt16] {
         let sentAt = message.sentAt.instant
         guard message.sentAt.process == process, sentAt <= now else { return [] }
-        probes[node] = Probe(time: message.probe, arrivedAt: now)
+        newestProbes[node] = PeerClockReading(time: message.probe, arrivedAt: now)
         var wake: [UInt16] = []
         ledGroups.mutateValues { number, entry in
             // Ignore a heartbeat from before the group became quiescent, since the group may have had another ballot then.
             guard entry.since < sentAt, let index = entry.followers.firstIndex(where: { $0.node == node }) else { return }
             guard message.groups.contains(number) else { return wake.append(number) }
             entry.followers[index].echoedSendTime = max(entry.followers[index].echoedSendTime, sentAt)
-            entry.followers[index].grantEnd = max(entry.followers[index].grantEnd, sentAt + settings.lease)
+            entry.followers[index].grantedLeaseEnd = max(entry.followers[index].grantedLeaseEnd, sentAt + settings.lease)
             entry.followers[index].repliedAt = now
         }
         return wake.sorted()
@@ -246,8 +249,8 @@ package struct NodeLeases: Hashable, Sendable {
 
 extension Group {
     /// Records that the table is fresh as of `moment`. The table of a quiescent replica holds everything that is chosen.
-    fileprivate mutating func recordFreshness(asOf moment: Instant) {
-        freshness.record(probe: moment, requiredSlot: appliedUpTo, appliedUpTo: appliedUpTo)
+    fileprivate mutating func recordFreshness(freshAsOf moment: Instant) {
+        tableFreshness.record(probe: moment, requiredSlot: appliedUpTo, appliedUpTo: appliedUpTo)
     }
 }
 

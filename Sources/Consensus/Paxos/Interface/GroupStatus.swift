@@ -16,13 +16,13 @@ package struct GroupStatus: Hashable, Sendable {
     /// The group's feature level. A non-member may not know it, and reports the level that the members' releases support.
     package internal(set) var level = FeatureLevel.v1
     /// The feature level that all first members support. The first leader puts it into the log.
-    package internal(set) var firstLevel: FeatureLevel = .v1
+    package internal(set) var initialFeatureLevel: FeatureLevel = .v1
     package internal(set) var chosenUpTo = Slot.none
     /// The highest slot that any replica may regard as chosen (see `Group.horizon`).
     package internal(set) var horizon: Slot = .none
     /// The ballot under which this replica accepts linearizable reads, as the leader or as the holder of a read lease. The lease may have
     /// expired. Nil if it accepts none.
-    package internal(set) var readBallot: Ballot?
+    package internal(set) var ballotForReads: Ballot?
     /// Whether clients may be waiting for this replica's table to apply entries.
     package internal(set) var mayClientsAwaitApply: Bool = false
     package internal(set) var hasUnchosenProposals = false
@@ -52,7 +52,7 @@ package struct ReadStatus: Hashable, Sendable {
     /// Whether this replica leads, and its table holds everything that is chosen.
     let isCurrentLeader: Bool
     /// The table includes all writes that were acknowledged before this time. Nil if no such time is known.
-    let asOf: Instant?
+    let freshAsOf: Instant?
 
     /// Whether the lease still holds, so that no other leader can have been elected by `now`. Call it *after* reading the data, since it
     /// says nothing about later reads.
@@ -61,6 +61,6 @@ package struct ReadStatus: Hashable, Sendable {
     /// An upper bound on how far the table is out of date. Nil if no bound is known.
     package func staleness(at now: Instant) -> TimeSpan? {
         if isCurrentLeader, leaseHolds(at: now) { return .zero }
-        return asOf.map { now - $0 }
+        return freshAsOf.map { now - $0 }
     }
 }

@@ -7,10 +7,10 @@ package enum Input: Hashable, Sendable {
     /// A deadline has passed. `random` is a new random number. If `mayCampaign` is false, the replica postpones its election, and a leader
     /// begins no handover. `hasManyActiveLeaders` is true if the node leads many groups that are not quiescent.
     case ticked(random: UInt64, mayCampaign: Bool = true, hasManyActiveLeaders: Bool = false)
-    case persisted(SyncReceipt)
+    case ledgerSynced(SyncReceipt)
     case applied(upTo: Slot)
     /// The ledger has read the rows that `Output.reads` asked for.
-    case ledgerRead(LogRequest, LogRows)
+    case ledgerRead(PeerLogRequest, LedgerReadResult)
     /// A snapshot has replaced the table, and the ledger's rows after it are applied. The ledger has recorded this durably.
     case snapshotInstalled(InstalledSnapshot)
     /// No peer could provide a snapshot, and none is being installed. If the group then stops waiting for one, the caller must not install
@@ -27,21 +27,21 @@ package enum Input: Hashable, Sendable {
     case streamsChanged(with: [NodeID])
     /// The stream to this node has closed, so its process may have ended.
     case streamClosed(NodeID)
-    case readsChanged(ReadMode)
+    case readModeChanged(ReadMode)
     /// The machine was paused, and the clock that measures leases stood still meanwhile.
     case machinePauseDetected
     /// Reads are waiting until a quorum confirms that this replica still leads, so it should send heartbeats now.
-    case confirmationWanted
+    case leadershipCheckWanted
     /// A command of this length is about to be proposed. The leader asks its followers for a longer lease.
     case longCommandAnnounced(byteCount: Int)
     /// Asks this replica, if it leads, to hand leadership over to the most suitable follower.
     case handoverWanted
     /// Ends quiescence, because the node's shared heartbeats no longer renew this group's lease.
-    case wakeWanted
+    case quiescenceEndWanted
 }
 
 /// A request to read chosen rows from the ledger, for a peer that has asked for entries that are no longer in memory.
-package struct LogRequest: Hashable, Sendable {
+package struct PeerLogRequest: Hashable, Sendable {
     package let peer: NodeID
     package let from: Slot
     package let through: Slot
@@ -56,8 +56,8 @@ package struct LogRequest: Hashable, Sendable {
     }
 }
 
-/// The ledger's answer to a `LogRequest`.
-package struct LogRows: Hashable, Sendable {
+/// The ledger's answer to a `PeerLogRequest`.
+package struct LedgerReadResult: Hashable, Sendable {
     /// The rows from the request's first slot on, without a gap. Empty if that slot is compacted.
     package let entries: [SlottedEntry]
     package let compactedUpTo: Slot

@@ -13,11 +13,11 @@ package struct LedgerWrite: Hashable, Sendable {
     package private(set) var configurations: [ChosenConfiguration]
     package private(set) var settings: [ChosenSettings]
     /// Records of peers to store. A later record for a node replaces an earlier one.
-    package private(set) var peers: [PeerMemory]
+    package private(set) var peers: [StoredPeerRecord]
 
     package init(
         number: UInt64, promise: Ballot? = nil, entries: [SlottedEntry] = [], chosenUpTo: Slot? = nil, membership: Membership? = nil,
-        configurations: [ChosenConfiguration] = [], settings: [ChosenSettings] = [], peers: [PeerMemory] = []
+        configurations: [ChosenConfiguration] = [], settings: [ChosenSettings] = [], peers: [StoredPeerRecord] = []
     ) {
         self.number = number
         self.promise = promise
@@ -92,10 +92,10 @@ package struct LedgerState: Hashable, Sendable {
     package var compactedUpTo: Slot
     /// The timestamp of the entry at `chosenUpTo`; zero if there is none.
     package var stampAtChosen: Stamp
-    package var origin: Origin
+    package var origin: BootstrapOrigin
     /// The process starts (boots) of this replica that peers may still remember, including the current one.
     package var starts: [Boot]
-    package var peers: [PeerMemory]
+    package var peers: [StoredPeerRecord]
 
     /// Combines a ledger's contents with the applied index of its table. The table may be ahead, because the ledger does not sync for its
     /// chosen index alone. Every applied slot is chosen.
@@ -106,8 +106,8 @@ package struct LedgerState: Hashable, Sendable {
     package init(
         identity: ReplicaIdentity, promise: Ballot, recordedChosenUpTo: Slot, appliedUpTo: Slot, membership: Membership,
         configurations: [ChosenConfiguration], settings: [ChosenSettings] = [],
-        rows: [SlottedEntry], compactedUpTo: Slot, stamp: Stamp = .zero, origin: Origin = .empty,
-        starts: [Boot] = [], peers: [PeerMemory] = []
+        rows: [SlottedEntry], compactedUpTo: Slot, stamp: Stamp = .zero, origin: BootstrapOrigin = .empty,
+        starts: [Boot] = [], peers: [StoredPeerRecord] = []
     ) {
         let chosenUpTo = max(recordedChosenUpTo, appliedUpTo)
         self.identity = identity

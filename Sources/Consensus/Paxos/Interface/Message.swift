@@ -84,7 +84,7 @@ package enum Stage: UInt8, Hashable, Sendable {
 }
 
 /// The data that a group's first members started with: nothing, or the same backup.
-package struct Origin: Hashable, Sendable {
+package struct BootstrapOrigin: Hashable, Sendable {
     /// The log begins after this slot.
     package let slot: Slot
     /// The table's hash at that slot.
@@ -95,7 +95,7 @@ package struct Origin: Hashable, Sendable {
         self.hash = hash
     }
 
-    package static let empty = Origin(slot: .none, hash: 0)
+    package static let empty = BootstrapOrigin(slot: .none, hash: 0)
 }
 
 package struct Introduction: Hashable, Sendable {
@@ -104,7 +104,7 @@ package struct Introduction: Hashable, Sendable {
     /// so far, the stored first members, or the current ones. Empty if the sender is not a member.
     package let members: [Configuration.Member]
     /// The data that the sender started with: none, or a backup. Only replicas with the same origin can form a group.
-    package let origin: Origin
+    package let origin: BootstrapOrigin
     /// The highest feature level that the sender supports, so that a group adds no replica that can't apply its log. In the `ready` stage,
     /// the sender instead reports the level that all first members support.
     package let supportedLevel: FeatureLevel
@@ -114,7 +114,7 @@ package struct Introduction: Hashable, Sendable {
     package let wantsAnswer: Bool
 
     package init(
-        stage: Stage, members: [Configuration.Member], origin: Origin = .empty, supportedLevel: FeatureLevel = .v1,
+        stage: Stage, members: [Configuration.Member], origin: BootstrapOrigin = .empty, supportedLevel: FeatureLevel = .v1,
         rememberedVotes: RememberedVotes? = nil, wantsAnswer: Bool
     ) {
         self.stage = stage
@@ -317,7 +317,7 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let acknowledgement: Acknowledgement
     package let chosenUpTo: Slot
     package let appliedUpTo: Slot
-    /// A reading of the sender's clock. The leader echoes it, which tells the sender how fresh its table is (see `Freshness`).
+    /// A reading of the sender's clock. The leader echoes it, which tells the sender how fresh its table is (see `TableFreshness`).
     package let probe: Instant
     /// Whether the sender's disk has free space beyond its reserve.
     package let hasFreeSpace: Bool

@@ -32,13 +32,13 @@ package struct ProcessTime: Hashable, Sendable {
 package struct NodeHeartbeat: Hashable, Sendable {
     package let sentAt: ProcessTime
     package let lease: TimeSpan
-    package let groups: GroupSet
+    package let groups: GroupBitSet
     /// The receiver's last clock reading (`NodeHeartbeatReply.probe`), echoed so that it can bound the staleness of its tables.
     package let echoedProbe: ProcessTime?
     /// Renewals of the receiver's read leases. Nil if it holds none in these groups.
     package let readGrants: NodeReadGrants?
 
-    package init(sentAt: ProcessTime, lease: TimeSpan, groups: GroupSet, echoedProbe: ProcessTime?, readGrants: NodeReadGrants? = nil) {
+    package init(sentAt: ProcessTime, lease: TimeSpan, groups: GroupBitSet, echoedProbe: ProcessTime?, readGrants: NodeReadGrants? = nil) {
         self.sentAt = sentAt
         self.lease = lease
         self.groups = groups
@@ -51,9 +51,9 @@ package struct NodeHeartbeat: Hashable, Sendable {
 /// heartbeat's `echoedProbe`.
 package struct NodeReadGrants: Hashable, Sendable {
     package private(set) var lease: TimeSpan
-    package private(set) var groups: GroupSet
+    package private(set) var groups: GroupBitSet
 
-    package init(lease: TimeSpan, groups: GroupSet = GroupSet()) {
+    package init(lease: TimeSpan, groups: GroupBitSet = GroupBitSet()) {
         self.lease = lease
         self.groups = groups
     }
@@ -69,11 +69,11 @@ package struct NodeHeartbeatReply: Hashable, Sendable {
     /// Echoes the `sentAt` of the heartbeat that this message answers.
     package let sentAt: ProcessTime
     /// The groups, out of those in the heartbeat, for which the sender renews the leader's lease.
-    package let groups: GroupSet
+    package let groups: GroupBitSet
     /// A reading of the sender's clock. The receiver echoes it, which tells the sender how fresh its tables are.
     package let probe: ProcessTime
 
-    package init(sentAt: ProcessTime, groups: GroupSet, probe: ProcessTime) {
+    package init(sentAt: ProcessTime, groups: GroupBitSet, probe: ProcessTime) {
         self.sentAt = sentAt
         self.groups = groups
         self.probe = probe
@@ -81,7 +81,7 @@ package struct NodeHeartbeatReply: Hashable, Sendable {
 }
 
 /// A bit set of `HeartbeatGroupID` numbers.
-package struct GroupSet: Hashable, Sendable {
+package struct GroupBitSet: Hashable, Sendable {
     package private(set) var bytes: [UInt8]
 
     package init(bytes: [UInt8] = []) { self.bytes = bytes }

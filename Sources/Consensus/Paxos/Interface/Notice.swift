@@ -17,16 +17,16 @@ package enum Notice: Hashable, Sendable {
     case membersWanted([NodeID], ReplacementRefusal?)
     case changesMembers([Configuration.Member])
     /// Every member supports this feature level, so the leader proposes it.
-    case raisesLevel(FeatureLevel)
+    case raisingFeatureLevel(FeatureLevel)
     /// A learner has caught up, so the leader proposes that it votes.
-    case promotes(NodeID)
+    case promotingLearner(NodeID)
     /// The slots that this replica lacks are compacted, or its own table is lost.
     case snapshotNeeded(atLeast: Slot)
     case snapshotInstalled(Slot)
     /// The log has exceeded its size limit, and has dropped entries that the given peer still needs, from `requiredSlot` on.
     case logTooLarge(for: NodeID, requiredSlot: Slot)
     /// The leader throttles writes, so that the given follower can catch up. The node is nil when the throttling ends.
-    case slowsWrites(for: NodeID?)
+    case throttlingWrites(for: NodeID?)
     /// The group has added this replica as a learner.
     case joined
     /// The given founding member started with other data than this one: from a different backup, or from none.
@@ -39,7 +39,7 @@ package enum BootstrapBlocker: Hashable, Sendable {
     /// These first members have lost their directories, and the others are not a majority.
     case lostMembers([NodeID])
     /// The given node has stored a different list of first members. That happens if one of them lost its directory during the bootstrap.
-    case otherMembers(at: NodeID)
+    case memberListDiffers(at: NodeID)
     /// Most first members are witnesses.
     case tooManyWitnesses
 }
@@ -79,7 +79,7 @@ package enum StepDownReason: Hashable, Sendable {
     /// A new configuration was chosen, and its members have not taken part in this leader's phase 1.
     case newConfiguration
     /// Phase 1 found more slots to recover than one ballot may have in flight (α). Another phase 1 has to recover the rest.
-    case windowFull
+    case recoveryWindowFull
 }
 
 package enum NonMemberReason: Hashable, Sendable {

@@ -6,9 +6,9 @@ package struct Output: Hashable, Sendable {
     package var messages: [Envelope] = []
     /// Newly chosen entries for the table to apply. They are synced in this replica's ledger, and follow the earlier ones without a gap.
     package var apply: [SlottedEntry] = []
-    package var reads: [LogRequest] = []
+    package var reads: [PeerLogRequest] = []
     /// A request to fetch a snapshot. It appears in one output only, and stays valid until a snapshot has been installed.
-    package var snapshotWanted: SnapshotNeed?
+    package var snapshotWanted: RequiredSnapshot?
     package var notices: [Notice] = []
     package internal(set) var status = GroupStatus()
 
@@ -16,7 +16,7 @@ package struct Output: Hashable, Sendable {
 }
 
 /// A request for a peer's snapshot to replace this replica's table, because the slots that it lacks are compacted.
-package struct SnapshotNeed: Hashable, Sendable {
+package struct RequiredSnapshot: Hashable, Sendable {
     /// The peer to ask first.
     package let peer: NodeID
     package let atLeast: Slot

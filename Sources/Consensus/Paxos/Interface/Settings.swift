@@ -122,9 +122,9 @@ package struct Settings: Hashable, Sendable {
     /// the other voters whose grants are in force have to be a quorum for the whole duration.
     /// - Parameter otherGrants: the end times of the leases that those other voters have granted.
     /// - Parameter grantsNeeded: how many followers make a quorum with the leader.
-    func readLease(from moment: Instant, otherGrants: @autoclosure () -> [Instant], grantsNeeded: Int) -> TimeSpan? {
-        guard grantsNeeded > 1 else { return lease }
-        guard let end = otherGrants().sorted(by: >).dropFirst(grantsNeeded - 2).first, end > moment else { return nil }
+    func readLease(from moment: Instant, otherGrants: @autoclosure () -> [Instant], followersForQuorum: Int) -> TimeSpan? {
+        guard followersForQuorum > 1 else { return lease }
+        guard let end = otherGrants().sorted(by: >).dropFirst(followersForQuorum - 2).first, end > moment else { return nil }
         return min(lease, end - moment)
     }
 

@@ -16,7 +16,7 @@ struct Acceptor: Hashable, Sendable {
     private(set) var announcedChosenUpTo = Slot.none
     /// The last slot that was dropped on arrival, because this replica or its table was too far behind.
     private(set) var droppedUpTo = Slot.none
-    var earlyLearner = EarlyLearner()
+    var voteCounter = FollowerVoteCounter()
     /// This follower's read lease. It ends when the follower makes a new promise or accepts a configuration.
     var readLease: HeldReadLease?
 
@@ -29,7 +29,7 @@ struct Acceptor: Hashable, Sendable {
     /// What this replica may acknowledge once all its writes are synced.
     var pendingAcknowledgement: Acknowledgement { Acknowledgement(ballot: ballot, upTo: acceptedUpTo) }
 
-    var markedUpTo: Slot { earlyLearner.mark?.upTo ?? .none }
+    var earlyLearningUpTo: Slot { voteCounter.mark?.upTo ?? .none }
 
     mutating func promise(_ ballot: Ballot) {
         invariant(ballot > promised, "a promise never moves back")
@@ -38,7 +38,7 @@ struct Acceptor: Hashable, Sendable {
     }
 
     /// Begins to accept at `ballot`. The log may already hold entries accepted at it, from before a restart.
-    mutating func beginBallot(_ ballot: Ballot, first: Slot, chosenUpTo: Slot, in log: Log) {
+    mutating func beginBallot(_ ballot: Ballot, first: Slot, chosenUpTo: Slot, in log: InMemoryLog) {
         self = Acceptor(promised: promised, chosenUpTo: chosenUpTo)
         self.ballot = ballot
         ballotFirstSlot = first
@@ -46,13 +46,13 @@ struct Acceptor: Hashable, Sendable {
     }
 
     /// Moves `acceptedUpTo` to `slot`, up to which all is chosen, and then past following entries already accepted at this ballot.
-    mutating func skipChosenSlots(to slot: Slot, in log: Log) {
+    mutating func skipChosenSlots(to slot: Slot, in log: InMemoryLog) {
         acceptedUpTo = slot
         while let entry = log[acceptedUpTo.next], entry.ballot == ballot { acceptedUpTo = acceptedUpTo.next }
     }
 
     /// Stores the message's new entries in the log, and appends them to `accepted`.
-    mutating func accept(_ message: Accept, into log: inout Log, _ accepted: inout [SlottedEntry]) {
+    mutating func accept(_ message: Accept, into log: inout InMemoryLog, _ accepted: inout [SlottedEntry]) {
         invariant(message.ballot == promised, "nothing is accepted below the promise")
         for (offset, entry) in message.entries.enumerated() {
             let slot = message.first.advanced(by: offset)
@@ -67,7 +67,7 @@ struct Acceptor: Hashable, Sendable {
     }
 
     /// Accepts the buffered out-of-order messages whose preceding slots have now arrived.
-    mutating func acceptBuffered(into log: inout Log, _ accepted: inout [SlottedEntry]) {
+    mutating func acceptBufferedMessages(into log: inout InMemoryLog, _ accepted: inout [SlottedEntry]) {
         while let message = outOfOrderAccepts.first, message.first <= acceptedUpTo.next {
             outOfOrderBytes -= outOfOrderAccepts.removeFirst().entries.byteCount
             accept(message, into: &log, &accepted)
@@ -75,7 +75,7 @@ struct Acceptor: Hashable, Sendable {
     }
 
     /// Accepts the leader's own proposals, which need no message.
-    mutating func acceptOwn(_ entries: [SlottedEntry], into log: inout Log) {
+    mutating func acceptOwnProposals(_ entries: [SlottedEntry], into log: inout InMemoryLog) {
         for row in entries { log.store(row.entry, at: row.slot) }
         acceptedUpTo = entries.last?.slot ?? acceptedUpTo
     }

@@ -17,7 +17,7 @@ struct ApplyProgress: Hashable, Sendable {
 
     var hasReplayedLog: Bool { appliedUpTo >= replayEndSlot }
 
-    mutating func giveToTable(upTo limit: Slot, from log: Log, at now: Instant, _ output: inout Output) {
+    mutating func giveToTable(upTo limit: Slot, from log: InMemoryLog, at now: Instant, _ output: inout Output) {
         while queuedForApplyUpTo < limit {
             queuedForApplyUpTo = queuedForApplyUpTo.next
             output.apply.append(SlottedEntry(slot: queuedForApplyUpTo, entry: log.chosenEntry(at: queuedForApplyUpTo)))

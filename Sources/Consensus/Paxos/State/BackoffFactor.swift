@@ -5,7 +5,7 @@ package struct BackoffFactor: Hashable, Sendable {
     let maximum: Int64
     private let decayTime: TimeSpan
     private var failureCount = 0
-    private var failedAt = Instant.zero
+    private var lastFailureAt = Instant.zero
 
     /// The factor for failure detection timeouts. Long timeouts delay a failover, so it decays quickly.
     package static let timeouts = BackoffFactor(maximum: 8, decayTime: .milliseconds(5000))
@@ -18,21 +18,21 @@ package struct BackoffFactor: Hashable, Sendable {
         self.decayTime = decayTime
     }
 
-    package func value(at now: Instant) -> Int64 { Self.factor(after: failures(at: now)) }
+    package func value(at now: Instant) -> Int64 { Self.factor(after: decayedFailureCount(at: now)) }
 
     /// Records a failure, which doubles the factor. If known, `needed` is the factor that would have avoided the failure. The factor is not
     /// raised once it has reached `needed`, and a failure that half the factor would have avoided is ignored.
     package mutating func recordFailure(needing needed: Int64 = .max, at now: Instant) {
-        let count = failures(at: now)
+        let count = decayedFailureCount(at: now)
         let factor = Self.factor(after: count)
         guard needed > max(factor / 2, 1) else { return }
         failureCount = factor < min(needed, maximum) ? count + 1 : count
-        failedAt = now
+        lastFailureAt = now
     }
 
-    private func failures(at now: Instant) -> Int {
-        failureCount == 0 ? 0 : max(0, failureCount - Int((now - failedAt).nanoseconds / decayTime.nanoseconds))
+    private func decayedFailureCount(at now: Instant) -> Int {
+        failureCount == 0 ? 0 : max(0, failureCount - Int((now - lastFailureAt).nanoseconds / decayTime.nanoseconds))
     }
 
-    private static func factor(after failures: Int) -> Int64 { 1 << max(0, failures - 1) }
+    private static func factor(after decayedFailureCount: Int) -> Int64 { 1 << max(0, decayedFailureCount - 1) }
 }

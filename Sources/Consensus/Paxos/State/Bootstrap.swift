@@ -8,10 +8,10 @@ struct Bootstrap: Hashable, Sendable {
     enum Action {
         /// Call `nextStage`, and enter the stage that it returns.
         case advance
-        case enter(Stage, genesis: [Configuration.Member])
-        case leave(NonMemberReason)
+        case enterStage(Stage, genesis: [Configuration.Member])
+        case loseMembership(NonMemberReason)
         /// The group has added this replica as a learner.
-        case join
+        case joinAsLearner
     }
 
     /// The slot from which a new learner can start, as reported by `sender`: a snapshot at `slot` or later includes the configuration with
@@ -23,7 +23,7 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     private let identity: ReplicaIdentity
-    let origin: Origin
+    let origin: BootstrapOrigin
     /// The stage and the first members, as the ledger holds them or will once its writes are synced.
     var membership: Membership
     /// The first members' nodes, from the cluster file. Ascending.
@@ -35,7 +35,7 @@ struct Bootstrap: Hashable, Sendable {
     private let supportedLevel: FeatureLevel
     private(set) var firstMemberLevels: FirstMemberLevels
     /// The nodes that have confirmed that they stored the same list of first members as this replica.
-    private var confirmedNodes: [NodeID] = []
+    private var nodesConfirmingMembers: [NodeID] = []
     /// The stored first members that have lost their directories: their nodes came back as non-members, with another incarnation.
     private var lostFirstMembers: [NodeID] = []
     /// The nodes that the bootstrap still waits for, as last reported in a `waitingFor` notice.
@@ -47,15 +47,15 @@ struct Bootstrap: Hashable, Sendable {
     /// Whether the group is known to exist already, perhaps on other nodes only. A peer has shown that by reporting itself as a non-member.
     private var groupExists = false
     /// A first member that has stored a different list of first members.
-    private var conflictingMember: NodeID?
+    private var nodeWithOtherMemberList: NodeID?
     private var reportedBlocker: BootstrapBlocker?
     /// Whether a member has reported that the group's configuration does not include this node.
-    var isExcluded = false
+    var isLeftOutOfConfiguration = false
     /// The last `JoinPoint` that this non-member has seen in a message of a leader or a candidate.
     private(set) var joinPoint: JoinPoint?
 
     init(
-        identity: ReplicaIdentity, origin: Origin, membership: Membership, firstMembers: [NodeID], otherNodes: [NodeID],
+        identity: ReplicaIdentity, origin: BootstrapOrigin, membership: Membership, firstMembers: [NodeID], otherNodes: [NodeID],
         supportedLevel: FeatureLevel
     ) {
         self.identity = identity
@@ -72,7 +72,9 @@ struct Bootstrap: Hashable, Sendable {
     var otherFirstMembers: [NodeID] { firstMembers.filter { $0 != identity.node } }
     var lowestMemberLevel: FeatureLevel { levelsByMember.values.min() ?? .v1 }
 
-    var recipients: [NodeID] { otherFirstMembers + (asksAllNodes ? otherNodes.filter { !nodesWithoutReplica.contains($0) } : []) }
+    var introductionRecipients: [NodeID] {
+        otherFirstMembers + (asksAllNodes ? otherNodes.filter { !nodesWithoutReplica.contains($0) } : [])
+    }
 
     /// Whether this replica also introduces itself to nodes that are not first members. The cluster file may assign an existing group to
     /// new nodes only, which would then bootstrap a second group. So the lowest first member asks all other nodes. That suffices, since no
@@ -89,9 +91,9 @@ struct Bootstrap: Hashable, Sendable {
     /// decides without it. The lost member may have been the one to check that no other node has this group already, so this replica must
     /// then have done that check itself.
     private var isGenesisConfirmed: Bool {
-        if confirmedNodes.count == firstMembers.count - 1 { return true }
+        if nodesConfirmingMembers.count == firstMembers.count - 1 { return true }
         let open = membership.genesis.map(\.node).filter {
-            $0 != identity.node && (lostFirstMembers.contains($0) || !confirmedNodes.contains($0))
+            $0 != identity.node && (lostFirstMembers.contains($0) || !nodesConfirmingMembers.contains($0))
         }
         return !open.isEmpty && open.allSatisfy(lostFirstMembers.contains) && 2 * open.count < membership.genesis.count
             && hasRuledOutExistingGroup
@@ -103,7 +105,7 @@ struct Bootstrap: Hashable, Sendable {
         }
         guard stage == .ready, !isGenesisConfirmed else { return nil }
         return 2 * lostFirstMembers.count >= membership.genesis.count
-            ? .lostMembers(lostFirstMembers.sorted()) : conflictingMember.map { .otherMembers(at: $0) }
+            ? .lostMembers(lostFirstMembers.sorted()) : nodeWithOtherMemberList.map { .memberListDiffers(at: $0) }
     }
 
     /// Adopts the nodes of a new cluster file. Returns true if that restarts the bootstrap.
@@ -125,13 +127,13 @@ struct Bootstrap: Hashable, Sendable {
     func nextStage(isStagePending: Bool) -> (stage: Stage, genesis: [Configuration.Member])? {
         if stage == .ready, !isStagePending, isGenesisConfirmed { return (.bootstrapped, membership.genesis) }
         guard stage == .bootstrapping, knownFirstMembers.map(\.node) == firstMembers, hasRuledOutExistingGroup else { return nil }
-        guard firstMemberLevels.commonLevel(to: knownFirstMembers) != nil else { return nil }
+        guard firstMemberLevels.commonFeatureLevel(to: knownFirstMembers) != nil else { return nil }
         // Don't bootstrap if most first members are witnesses. That happens if their directories were made under different cluster files.
         return knownFirstMembers.hasWitnessQuorum ? nil : (.ready, knownFirstMembers)
     }
 
     mutating func reportMissingNodes(_ output: inout Output) {
-        let heard = stage == .ready ? confirmedNodes : firstMemberLevels.nodes + nodesWithoutReplica
+        let heard = stage == .ready ? nodesConfirmingMembers : firstMemberLevels.nodes + nodesWithoutReplica
         let awaited = (otherFirstMembers + (stage == .bootstrapping && asksAllNodes ? otherNodes : [])).filter { !heard.contains($0) }
         if awaited != missingNodes, !awaited.isEmpty { output.notices.append(.waitingFor(awaited)) }
         missingNodes = awaited
@@ -160,7 +162,7 @@ struct Bootstrap: Hashable, Sendable {
     mutating func forgetNodesWithoutReplica() { nodesWithoutReplica = [] }
 
     /// Records a member's feature level. Levels of former members are dropped, since no later message would correct them.
-    mutating func learnLevel(of node: NodeID, from message: Introduction) {
+    mutating func recordFeatureLevel(of node: NodeID, from message: Introduction) {
         let members = message.members.map(\.node)
         guard members.contains(node) else { return }
         levelsByMember = levelsByMember.filter { members.contains($0.key) }
@@ -184,16 +186,17 @@ struct Bootstrap: Hashable, Sendable {
         case (.bootstrapped, _), (.notMember, .bootstrapping), (.notMember, .ready), (.notMember, .notMember), (.ready, .bootstrapping):
             break
         case (.notMember, .bootstrapped):
-            isExcluded = own == nil
-            learnLevel(of: sender.node, from: message)
+            isLeftOutOfConfiguration = own == nil
+            recordFeatureLevel(of: sender.node, from: message)
             // Join only if listed as a learner, which has never voted. A non-member that is listed as a voter has lost its votes.
-            if let own, own.memberID == identity.memberID, !own.isVoter { return .join }
+            if let own, own.memberID == identity.memberID, !own.isVoter { return .joinAsLearner }
         case (.bootstrapping, .bootstrapped), (.ready, .bootstrapped):
-            guard own?.memberID == identity.memberID else { return .leave(.reported(by: sender.node, naming: own)) }
+            guard own?.memberID == identity.memberID else { return .loseMembership(.reported(by: sender.node, naming: own)) }
             // If this ledger lacks the group's first members, the replica can't be a member: it has lost its state, or it was down while
             // the others bootstrapped without it.
             let hasGenesis = stage == .ready && (configuration > 1 || message.members == membership.genesis)
-            return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.ledgerLacksGroup(ofGroupOf: sender.node))
+            return hasGenesis
+                ? .enterStage(.bootstrapped, genesis: membership.genesis) : .loseMembership(.ledgerLacksGroup(ofGroupOf: sender.node))
         case (.bootstrapping, .bootstrapping):
             guard firstMembers.contains(sender.node) else { return nil }
             firstMemberLevels.recordLevel(from: message, of: sender)
@@ -206,17 +209,17 @@ struct Bootstrap: Hashable, Sendable {
             }
             return .advance
         case (.bootstrapping, .ready):
-            guard own?.memberID == identity.memberID else { return .leave(.reported(by: sender.node, naming: own)) }
+            guard own?.memberID == identity.memberID else { return .loseMembership(.reported(by: sender.node, naming: own)) }
             firstMemberLevels.recordLevel(from: message, of: sender)
-            if hasRuledOutExistingGroup, firstMemberLevels.commonLevel(to: message.members) != nil {
-                return .enter(.ready, genesis: message.members)
+            if hasRuledOutExistingGroup, firstMemberLevels.commonFeatureLevel(to: message.members) != nil {
+                return .enterStage(.ready, genesis: message.members)
             }
         case (.ready, .ready):
             guard message.members == membership.genesis else {
-                conflictingMember = sender.node
+                nodeWithOtherMemberList = sender.node
                 return nil
             }
-            _ = confirmedNodes.appendIfAbsent(sender.node)
+            _ = nodesConfirmingMembers.appendIfAbsent(sender.node)
             return .advance
         }
         return nil

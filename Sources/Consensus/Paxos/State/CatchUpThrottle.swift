@@ -3,7 +3,7 @@
 ///
 /// Writes always get at least a quarter of the time. A follower that can't catch up even then is faulty, and must not hold up its group.
 struct CatchUpThrottle: Hashable, Sendable {
-    private struct Sample: Hashable, Sendable {
+    private struct AppliedIndexSample: Hashable, Sendable {
         let takenAt: Instant
         let leader: Slot
         let follower: Slot
@@ -12,7 +12,7 @@ struct CatchUpThrottle: Hashable, Sendable {
     private struct SnapshotAttempt: Hashable, Sendable {
         /// The first slot that the follower lacks and the log has dropped.
         let slot: Slot
-        let noticedAt: Instant
+        let neededAt: Instant
         let throttlesUntil: Instant
     }
 
@@ -20,24 +20,24 @@ struct CatchUpThrottle: Hashable, Sendable {
     /// Writes are throttled only at this many slots per second or more. A lower rate says little about how fast a follower can apply.
     private static let loadSlotsPerSecondMin = 20
     private static let writeTimeShareMin = 0.25
-    private static let cooldown = TimeSpan.milliseconds(60_000)
+    private static let cooldownDuration = TimeSpan.milliseconds(60_000)
 
     private(set) var writeTimeShare: Double = 1
     private var appliedSlotsPerSecond = 0
     /// Until this time, writes are not paused for this follower, because pausing them did not help it.
     private var cooldownEndsAt = Instant.zero
-    private var sample: Sample?
+    private var lastSample: AppliedIndexSample?
     private var lastSnapshotAttempt: SnapshotAttempt?
 
     /// Updates `writeTimeShare` from the applied indexes of leader and follower. The follower counts as behind if it lags by more than one
     /// interval's writes, or by more than `lagMax` slots.
-    mutating func updateShare(leader: Slot, follower: Slot, lagMax: Int, at now: Instant) {
-        let next = Sample(takenAt: now, leader: leader, follower: follower)
-        guard let last = sample else { return sample = follower < leader ? next : nil }
+    mutating func updateWriteTimeShare(leader: Slot, follower: Slot, lagMax: Int, at now: Instant) {
+        let next = AppliedIndexSample(takenAt: now, leader: leader, follower: follower)
+        guard let last = lastSample else { return lastSample = follower < leader ? next : nil }
         let lag = follower.distance(to: leader)
         if lag <= min(appliedSlotsPerSecond / 5, lagMax / 2) { writeTimeShare = 1 }
         guard now - last.takenAt >= Self.samplingInterval else { return }
-        sample = next
+        lastSample = next
         func rate(from first: Slot, to end: Slot) -> Int { Int(Double(first.distance(to: end)) * 1000 / (now - last.takenAt).milliseconds) }
         let written = rate(from: last.leader, to: leader)
         appliedSlotsPerSecond = rate(from: last.follower, to: follower)
@@ -51,7 +51,7 @@ struct CatchUpThrottle: Hashable, Sendable {
             guard writeTimeShare == Self.writeTimeShareMin, appliedSlotsPerSecond <= written else {
                 return writeTimeShare = Self.writeTimeShareMin
             }
-            cooldownEndsAt = now + Self.cooldown
+            cooldownEndsAt = now + Self.cooldownDuration
         }
         writeTimeShare = wanted >= Self.writeTimeShareMin && now >= cooldownEndsAt ? min(wanted, 1) : 1
     }
@@ -61,12 +61,12 @@ struct CatchUpThrottle: Hashable, Sendable {
     mutating func recordSnapshotNeeded(at slot: Slot, _ now: Instant) {
         guard slot != lastSnapshotAttempt?.slot else { return }
         lastSnapshotAttempt = SnapshotAttempt(
-            slot: slot, noticedAt: now, throttlesUntil: now + (now - (lastSnapshotAttempt?.noticedAt ?? now)) * 2)
+            slot: slot, neededAt: now, throttlesUntil: now + (now - (lastSnapshotAttempt?.neededAt ?? now)) * 2)
     }
 }
 
 /// Pauses a leader's writes, for at most 300 ms at a time, so that they run only for their allowed share of the time.
-struct WritePauses: Hashable, Sendable {
+struct WritePauseSchedule: Hashable, Sendable {
     private static let excessMillisecondsMax = 75.0
 
     private(set) var isPaused = false

@@ -13,7 +13,7 @@ struct ChosenPrefix: Hashable, Sendable {
     private(set) var alpha: Int
     /// The feature level that all first members support. The ledger stores it under slot 0, but it takes effect only once a leader has put
     /// it into the log.
-    var firstLevel: FeatureLevel
+    var initialFeatureLevel: FeatureLevel
     private let supportedLevel: FeatureLevel
 
     init(state: LedgerState, defaults: Settings) {
@@ -21,7 +21,7 @@ struct ChosenPrefix: Hashable, Sendable {
         stamp = state.stampAtChosen
         configurations = state.configurations
         settings = state.settings.filter { $0.slot > .none }
-        firstLevel = state.settings.first { $0.slot == .none }?.settings.level ?? .v1
+        initialFeatureLevel = state.settings.first { $0.slot == .none }?.settings.level ?? .v1
         alpha = state.settings.last?.settings.alpha ?? defaults.alpha
         supportedLevel = defaults.supportedLevel
     }

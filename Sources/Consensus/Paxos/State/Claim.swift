@@ -44,11 +44,11 @@ enum Claim: Hashable, Sendable {
     case storeFetchedEntries(from: Slot, upTo: Slot)
     /// The ledger holds the entries of all slots up to `upTo`, which was the chosen index when a new ballot began.
     case storeChosenRows(upTo: Slot)
-    case enter(Stage)
+    case enterStage(Stage)
     /// This replica has stored the ID of a peer's current process (its boot), and so may address messages to that process.
     case storePeerBoot(ReplicaIdentity)
 
-    func covers(_ message: Message) -> Bool {
+    func permitsSending(_ message: Message) -> Bool {
         switch (message, self) {
         case (.prepare(let message), .prepare(let ballot)): message.ballot == ballot
         case (.promise(let message), .promise(let ballot, _, _)): message.ballot == ballot

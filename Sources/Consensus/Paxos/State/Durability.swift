@@ -43,8 +43,8 @@ struct Durability: Hashable, Sendable {
         syncedChosenIndex = hasWitnesses ? state.recordedChosenUpTo : .none
     }
 
-    var pendingCount: Int { pendingClaims.count }
-    var isStagePending: Bool { pendingClaims.contains { if case .enter = $0.claim { true } else { false } } }
+    var pendingClaimCount: Int { pendingClaims.count }
+    var isStagePending: Bool { pendingClaims.contains { if case .enterStage = $0.claim { true } else { false } } }
     var acknowledgement: Acknowledgement { if case .accept(let message)? = lastAcceptance?.claim { message } else { .none } }
 
     /// The last slot up to which all chosen entries are synced, including fetched ones.
@@ -94,7 +94,7 @@ struct Durability: Hashable, Sendable {
             durableUpTo = max(durableUpTo, upTo)
             firstUnsyncedFetchedSlot =
                 pendingClaims.lazy.compactMap { if case .storeFetchedEntries(let first, _) = $0.claim { first } else { nil } }.first
-        case .accept, .prepare, .promise, .enter, .storePeerBoot: break
+        case .accept, .prepare, .promise, .enterStage, .storePeerBoot: break
         }
     }
 
@@ -118,7 +118,7 @@ struct Durability: Hashable, Sendable {
         durableUpTo = max(durableUpTo, end)
     }
 
-    mutating func renumber() -> UInt64 {
+    mutating func renumberWrites() -> UInt64 {
         let offset = lastSyncedNumber
         pendingClaims = pendingClaims.map { PendingClaim(writeNumber: $0.writeNumber - offset, claim: $0.claim) }
         lastWriteNumber -= offset

@@ -19,7 +19,7 @@ struct ElectionTimer: Hashable, Sendable {
     private var leaderStreamClosedAt: Instant?
     /// Whether the next candidacy starts without a random delay. True for the preferred leader's first candidacy after a start.
     private var skipsJitter: Bool
-    private var hasYielded = false
+    private var hasYieldedToCandidate = false
     /// A pre-vote that arrived shortly before this replica could grant it. It is answered again as soon as it can be granted.
     var earlyPreVote: PreVote?
 
@@ -42,8 +42,8 @@ struct ElectionTimer: Hashable, Sendable {
     }
 
     /// When this replica should start an election. `timeoutFactor` multiplies the time for which a leader may be silent.
-    func campaignTime(notBefore grantEnd: Instant, timeoutFactor: Int64, _ settings: Settings) -> Instant {
-        let earliest = max(grantEnd, backsOffUntil)
+    func campaignTime(notBefore grantedLeaseEnd: Instant, timeoutFactor: Int64, _ settings: Settings) -> Instant {
+        let earliest = max(grantedLeaseEnd, backsOffUntil)
         if let crash = crashNoticedAt(settings) { return max(crash, earliest) }
         let jitter = TimeSpan(nanoseconds: skipsJitter ? 0 : Int64(random % UInt64(max(1, settings.electionJitter.nanoseconds))))
         return max(lastContactAt + settings.baseElectionTimeout * timeoutFactor, earliest) + jitter
@@ -65,7 +65,7 @@ struct ElectionTimer: Hashable, Sendable {
     /// Postpones this replica's election so that another candidate can go first, and returns whether it did. It yields only once between
     /// its own attempts, since the other candidate may be unable to win.
     mutating func tryYieldToOtherCandidate(at now: Instant, _ settings: Settings) -> Bool {
-        guard !exchange(&hasYielded, with: true) else { return false }
+        guard !exchange(&hasYieldedToCandidate, with: true) else { return false }
         backsOffUntil = max(backsOffUntil, now + settings.electionTimeout + extraQuorumWait)
         return true
     }
@@ -76,7 +76,7 @@ struct ElectionTimer: Hashable, Sendable {
     mutating func reset(at now: Instant, leader: NodeID? = nil, ballot: Ballot = .zero) {
         if leader == nil || ballot != leaderBallot { leaderStreamClosedAt = nil }
         skipsJitter = false
-        hasYielded = false
+        hasYieldedToCandidate = false
         earlyPreVote = nil
         lastContactAt = now
         self.leader = leader
@@ -86,7 +86,7 @@ struct ElectionTimer: Hashable, Sendable {
     /// Restarts the election timeout without changing the known leader.
     mutating func restartTimeout(from now: Instant) { lastContactAt = now }
     mutating func forgetLeader() { leader = nil }
-    mutating func observe(_ ballot: Ballot) { highestRound = max(highestRound, ballot.round) }
+    mutating func recordSeenBallot(_ ballot: Ballot) { highestRound = max(highestRound, ballot.round) }
     mutating func backOff(until end: Instant) { backsOffUntil = end }
 
     mutating func recordTimeout(of candidacy: Candidacy) {

@@ -23,7 +23,7 @@ struct FirstMemberLevels: Hashable, Sendable {
     }
 
     /// The highest level that all these members support. Nil while that is unknown.
-    func commonLevel(to members: [Configuration.Member]) -> FeatureLevel? {
+    func commonFeatureLevel(to members: [Configuration.Member]) -> FeatureLevel? {
         let known = members.compactMap { levelsByMember[$0.memberID] }
         return known.count == members.count ? known.min() : nil
     }

@@ -7,12 +7,12 @@ struct Follower: Hashable, Sendable {
     var catchUpThrottle = CatchUpThrottle()
     /// The slot up to which the follower will be allowed to count votes itself. The leader sends that permission, a `Mark`, once it has
     /// synced the slot.
-    var awaitedMark: Slot?
+    var unsentMarkSlot: Slot?
     /// Whether the follower has accepted the current offer of quiescence.
     var isQuiescent = false
     /// The newest `Heartbeat.sentAt` that the follower has echoed.
     private(set) var echoedSendTime: Instant?
-    private(set) var grantEnd: Instant?
+    private(set) var grantedLeaseEnd: Instant?
     /// When a learner that waits for its first snapshot last introduced itself. It does not answer heartbeats yet.
     var introducedAt: Instant?
     private(set) var repliedAt: Instant?
@@ -37,10 +37,10 @@ struct Follower: Hashable, Sendable {
     /// The follower's newest clock reading (`HeartbeatReply.probe`), taken in the process `probeBoot`.
     private var probe: Instant?
     private var probeBoot = Boot.unknown
-    /// A clock reading of the follower that the leader may echo once a quorum has confirmed its leadership after `waitingProbeArrivedAt`.
+    /// A clock reading of the follower that the leader may echo once a quorum has confirmed its leadership after `awaitingProbeArrivedAt`.
     /// Newer readings do not replace it: without a lease, the newest would always be too recent to echo.
-    private var waitingProbe: Instant?
-    private var waitingProbeArrivedAt = Instant.zero
+    private var probeAwaitingQuorum: Instant?
+    private var awaitingProbeArrivedAt = Instant.zero
 
     init(memberID: MemberID, window: SendWindow) {
         self.memberID = memberID
@@ -60,7 +60,7 @@ struct Follower: Hashable, Sendable {
 
     /// Whether the follower has answered one of this group's own heartbeats within `span`. Unlike `hasReplied`, this ignores replies to the
     /// node's shared heartbeats, which say nothing about the follower's state.
-    func hasReported(within span: TimeSpan, at now: Instant) -> Bool { now - leaderAppliedSampledAt <= span }
+    func hasAnsweredGroupHeartbeat(within span: TimeSpan, at now: Instant) -> Bool { now - leaderAppliedSampledAt <= span }
 
     /// Whether the follower has replied under this ballot, and then stopped.
     func hasGoneSilent(at now: Instant, _ settings: Settings) -> Bool {
@@ -82,7 +82,7 @@ struct Follower: Hashable, Sendable {
             caughtUpSince = nil
             catchUpThrottle = CatchUpThrottle()
         }
-        grantEnd = max(grantEnd ?? reply.sentAt, reply.sentAt + lease)
+        grantedLeaseEnd = max(grantedLeaseEnd ?? reply.sentAt, reply.sentAt + lease)
         echoedSendTime = max(echoedSendTime ?? reply.sentAt, reply.sentAt)
         repliedAt = now
         appliedUpTo = max(appliedUpTo, reply.appliedUpTo)
@@ -95,13 +95,13 @@ struct Follower: Hashable, Sendable {
         // A reboot of the follower's machine resets its clock, so probes of two boots are not comparable.
         if probeBoot != boot {
             probe = nil
-            waitingProbe = nil
+            probeAwaitingQuorum = nil
             probeBoot = boot
         }
         probe = max(probe ?? reply.probe, reply.probe)
-        if waitingProbe == nil {
-            waitingProbe = reply.probe
-            waitingProbeArrivedAt = now
+        if probeAwaitingQuorum == nil {
+            probeAwaitingQuorum = reply.probe
+            awaitingProbeArrivedAt = now
         }
     }
 
@@ -133,21 +133,21 @@ struct Follower: Hashable, Sendable {
     /// Returns the follower's clock reading for the next heartbeat to echo. While the leader holds its lease, that is the newest reading.
     /// Otherwise it must have arrived before a quorum last confirmed the leader.
     mutating func takeProbeToEcho(of boot: Boot?, quorumConfirmedAt: Instant?, holdsLease: Bool) -> Instant? {
-        let isConfirmed = quorumConfirmedAt.map { $0 >= waitingProbeArrivedAt } ?? false
-        defer { if isConfirmed { waitingProbe = nil } }
+        let isConfirmed = quorumConfirmedAt.map { $0 >= awaitingProbeArrivedAt } ?? false
+        defer { if isConfirmed { probeAwaitingQuorum = nil } }
         guard probeBoot == boot else { return nil }
-        return holdsLease ? probe : isConfirmed ? waitingProbe : nil
+        return holdsLease ? probe : isConfirmed ? probeAwaitingQuorum : nil
     }
 
     /// Records the follower's reply to a shared heartbeat, which the node sends on behalf of all its quiescent groups.
-    mutating func recordSharedHeartbeatReply(echoedSendTime: Instant, grantEnd: Instant, repliedAt: Instant) {
+    mutating func recordSharedHeartbeatReply(echoedSendTime: Instant, grantedLeaseEnd: Instant, repliedAt: Instant) {
         self.echoedSendTime = echoedSendTime
-        self.grantEnd = grantEnd
+        self.grantedLeaseEnd = grantedLeaseEnd
         self.repliedAt = repliedAt
     }
 
     mutating func forgetLeaseGrant() {
         echoedSendTime = nil
-        grantEnd = nil
+        grantedLeaseEnd = nil
     }
 }

@@ -14,17 +14,17 @@ struct FollowerReadLease: Hashable, Sendable {
     /// The last slot that clients may have seen before this follower got its read lease. It needs that slot before it may use the lease.
     private(set) var requiredSlotForLease: Slot = .none
     /// A proposed slot by which the leader measures whether the follower is late.
-    private var sample: Sample?
+    private var timedSlot: TimedSlot?
     private var retryDelay: TimeSpan = .zero
-    private var retriesAt: Instant = .zero
+    private var nextTrialAt: Instant = .zero
 
-    private struct Sample: Hashable, Sendable {
+    private struct TimedSlot: Hashable, Sendable {
         let slot: Slot
         let takenAt: Instant
     }
 
-    private static let backOffMin: TimeSpan = .milliseconds(1000)
-    private static let backOffMax: TimeSpan = .milliseconds(16_000)
+    private static let retryDelayMin: TimeSpan = .milliseconds(1000)
+    private static let retryDelayMax: TimeSpan = .milliseconds(16_000)
     private static let relapseWindow: TimeSpan = .milliseconds(60_000)
 
     var holdsLease: Bool { endsAt != nil }
@@ -32,20 +32,20 @@ struct FollowerReadLease: Hashable, Sendable {
     /// Decides whether to grant the follower a read lease, given its reply to the heartbeat sent at `sentAt`. The follower's delay is
     /// measured between two of the leader's send times, so network distance does not count against it.
     mutating func decideOnLease(acknowledged: Slot, last: Slot, sentAt: Instant, _ settings: Settings, at now: Instant) -> Verdict {
-        let isOwed = acknowledged < sample?.slot ?? .none
-        let age = sample.map { sentAt - $0.takenAt } ?? .zero
+        let isOwed = acknowledged < timedSlot?.slot ?? .none
+        let age = timedSlot.map { sentAt - $0.takenAt } ?? .zero
         let isLate = isOwed && age > settings.lease / 3
         if holdsLease {
             startTimingAcknowledgement(last, acknowledged: acknowledged, at: now)
             return isLate ? .refuse : .grant
         }
-        guard sample != nil else {
+        guard timedSlot != nil else {
             if retryDelay == .zero, acknowledged == last { return .grant }
-            return now >= retriesAt ? .needsTrialEntry : .refuse
+            return now >= nextTrialAt ? .needsTrialEntry : .refuse
         }
         guard !isLate, age <= settings.lease else {
-            sample = nil
-            retriesAt = now + Self.backOffMin
+            timedSlot = nil
+            nextTrialAt = now + Self.retryDelayMin
             return .refuse
         }
         return isOwed ? .refuse : .grant
@@ -54,7 +54,7 @@ struct FollowerReadLease: Hashable, Sendable {
     /// Starts timing the follower's acknowledgement of `slot`, unless an earlier slot is still being timed. For a follower without a lease,
     /// this begins a trial.
     mutating func startTimingAcknowledgement(_ slot: Slot, acknowledged: Slot, at now: Instant) {
-        if acknowledged >= sample?.slot ?? .none { sample = acknowledged < slot ? Sample(slot: slot, takenAt: now) : nil }
+        if acknowledged >= timedSlot?.slot ?? .none { timedSlot = acknowledged < slot ? TimedSlot(slot: slot, takenAt: now) : nil }
     }
 
     mutating func recordGrant(until end: Instant, horizon: Slot) {
@@ -64,9 +64,10 @@ struct FollowerReadLease: Hashable, Sendable {
 
     mutating func endExpiredLease(hasHeldUpWrites: Bool, at now: Instant) {
         endsAt = nil
-        sample = nil
+        timedSlot = nil
         guard hasHeldUpWrites else { return }
-        retryDelay = now - retriesAt > Self.relapseWindow ? Self.backOffMin : min(max(retryDelay * 2, Self.backOffMin), Self.backOffMax)
-        retriesAt = now + retryDelay
+        retryDelay =
+            now - nextTrialAt > Self.relapseWindow ? Self.retryDelayMin : min(max(retryDelay * 2, Self.retryDelayMin), Self.retryDelayMax)
+        nextTrialAt = now + retryDelay
     }
 }

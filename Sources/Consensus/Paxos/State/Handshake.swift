@@ -20,15 +20,15 @@ struct Handshake: Hashable, Sendable {
     var isRequired: Bool { boot.hasRandomPart }
 
     /// Whether every peer has said what it remembers of this replica, or the wait has timed out.
-    func hasFinished(with peers: Peers, at now: Instant) -> Bool { now >= timesOutAt || peers.haveAllAnswered }
+    func hasFinished(with peers: KnownPeers, at now: Instant) -> Bool { now >= timesOutAt || peers.haveAllAnsweredHandshake }
 
     func retryInterval(at now: Instant, _ settings: Settings) -> TimeSpan { settings.introductionInterval * (now < timesOutAt ? 1 : 10) }
 
     /// Returns evidence that this replica's directory was rolled back: a boot, ballot or acknowledgement that the sender remembers, but
     /// that the ledger lacks. Nil if there is none.
-    func rollbackEvidence(in envelope: Envelope, promised: Ballot, chosenUpTo: Slot, log: Log) -> RollbackEvidence? {
+    func rollbackEvidence(in envelope: Envelope, promised: Ballot, chosenUpTo: Slot, log: InMemoryLog) -> RollbackEvidence? {
         let addressed = envelope.to.boot
-        if addressed != boot, addressed != .unknown, !hasStarted(as: addressed) { return .start(addressed) }
+        if addressed != boot, addressed != .unknown, !hasRecordedBoot(as: addressed) { return .start(addressed) }
         guard case .introduction(let message) = envelope.message, let rememberedVotes = message.rememberedVotes else { return nil }
         if rememberedVotes.promised > promised { return .ballot(rememberedVotes.promised) }
         // An acknowledged slot must still be here: either chosen, and so perhaps compacted, or in the log with at least the same ballot.
@@ -37,7 +37,7 @@ struct Handshake: Hashable, Sendable {
         return isHeld ? nil : .acknowledgement(acknowledged.upTo)
     }
 
-    private func hasStarted(as other: Boot) -> Bool {
+    private func hasRecordedBoot(as other: Boot) -> Bool {
         if other.hasRandomPart { return recordedBoots.contains(other) }
         // A boot without a random part comes from release 0.1.0, so only its start count can be compared.
         return other <= boot && !isRequired || recordedBoots.contains { !$0.hasRandomPart && other <= $0 }

@@ -9,12 +9,12 @@ struct Leadership: Hashable, Sendable {
     private(set) var lastProposedSlot: Slot
     private var lastStamp: Stamp
     /// Whether the table has applied `ownEntrySlot`. From then on the leader may answer reads.
-    private(set) var isReady = false
+    private(set) var isReadyForReads = false
     /// The last slot that a follower was allowed to learn early, and so may regard as chosen before this leader does.
-    private(set) var markedUpTo: Slot = .none
+    private(set) var earlyLearningUpTo: Slot = .none
     var followers: [Follower]
     var leaseDurations = LeaseDurations()
-    private(set) var writePauses = WritePauses()
+    private(set) var writePauses = WritePauseSchedule()
     private(set) var followerCausingThrottle: NodeID?
     private(set) var nextHeartbeatTime: Instant
     private(set) var lastHeartbeatTime: Instant
@@ -50,13 +50,13 @@ struct Leadership: Hashable, Sendable {
     var acknowledgedByLeaseHolders: Slot {
         followers.reduce(lastProposedSlot) { $1.readLeaseState.holdsLease ? min($0, $1.acknowledged) : $0 }
     }
-    var hasUnsentMarks: Bool { followers.contains { $0.awaitedMark != nil } }
+    var hasUnsentMarks: Bool { followers.contains { $0.unsentMarkSlot != nil } }
 
     /// The message that asks a successor to take over, once this leader gives up its lease.
     var handoverMessage: Handover { Handover(ballot: ballot, leaseHolders: leaseHolders) }
 
     /// Whether the leader is ready and not handing over. Only then does it change members or settings.
-    var isStable: Bool { isReady && handover == nil }
+    var isReadyAndNotHandingOver: Bool { isReadyForReads && handover == nil }
 
     func index(of memberID: MemberID) -> Int? { followers.firstIndex { $0.memberID == memberID } }
     func follower(at node: NodeID) -> Follower? { followers.first { $0.node == node } }
@@ -90,11 +90,11 @@ struct Leadership: Hashable, Sendable {
     }
 
     mutating func recordMarkSent(upTo slot: Slot, for index: Int) {
-        markedUpTo = max(markedUpTo, slot)
-        if followers[index].awaitedMark == slot { followers[index].awaitedMark = nil }
+        earlyLearningUpTo = max(earlyLearningUpTo, slot)
+        if followers[index].unsentMarkSlot == slot { followers[index].unsentMarkSlot = nil }
     }
 
-    mutating func recordApplied(upTo slot: Slot) { if let ownEntrySlot, slot >= ownEntrySlot { isReady = true } }
+    mutating func recordApplied(upTo slot: Slot) { if let ownEntrySlot, slot >= ownEntrySlot { isReadyForReads = true } }
     mutating func heartbeatSent(at now: Instant, next: Instant) {
         lastHeartbeatTime = now
         nextHeartbeatTime = next
@@ -112,7 +112,7 @@ struct Leadership: Hashable, Sendable {
             $0.catchUpThrottle.writeTimeShare < $1.catchUpThrottle.writeTimeShare
         }
         writePauses.advance(by: now - lastHeartbeatTime, writeTimeShare: slowest?.catchUpThrottle.writeTimeShare ?? 1)
-        return exchange(&followerCausingThrottle, with: slowest?.node) == slowest?.node ? nil : .slowsWrites(for: slowest?.node)
+        return exchange(&followerCausingThrottle, with: slowest?.node) == slowest?.node ? nil : .throttlingWrites(for: slowest?.node)
     }
 
     /// Gives up the lease until a quorum answers a heartbeat sent from `moment` on.

@@ -36,34 +36,34 @@ struct HeldReadLease: Hashable, Sendable {
 
 /// Tracks how stale this replica's table is. The replica sends the leader a reading of its own clock (a probe). A leader that is sure that
 /// it still led after the probe arrived answers with a slot. Once that slot is applied, the table is fresh as of the probe's time.
-struct Freshness: Hashable, Sendable {
+struct TableFreshness: Hashable, Sendable {
     /// The table includes all writes that were acknowledged before this time.
-    private(set) var asOf: Instant?
+    private(set) var freshAsOf: Instant?
     /// The leader's answers whose slots the table has not applied yet, ascending.
-    private var pendingAnswers: [Answer] = []
+    private var unappliedAnswers: [ProbeAnswer] = []
     /// Clock readings from before this time are ignored, since they predate a pause of the machine.
-    let notBefore: Instant?
+    let ignoresProbesBefore: Instant?
     private static let pendingAnswersMax = 64
 
-    private struct Answer: Hashable, Sendable {
+    private struct ProbeAnswer: Hashable, Sendable {
         let probe: Instant
         let requiredSlot: Slot
     }
 
-    init(notBefore: Instant? = nil) { self.notBefore = notBefore }
+    init(ignoresProbesBefore: Instant? = nil) { self.ignoresProbesBefore = ignoresProbesBefore }
 
     mutating func record(probe: Instant, requiredSlot slot: Slot, appliedUpTo: Slot) {
-        if let notBefore, probe < notBefore { return }
+        if let ignoresProbesBefore, probe < ignoresProbesBefore { return }
         // Drop older answers that wait for a higher slot. They come from an earlier leader, and their slot may never be chosen.
-        while let last = pendingAnswers.last, last.requiredSlot > slot, last.probe <= probe { pendingAnswers.removeLast() }
-        if pendingAnswers.count < Self.pendingAnswersMax { pendingAnswers.append(Answer(probe: probe, requiredSlot: slot)) }
+        while let last = unappliedAnswers.last, last.requiredSlot > slot, last.probe <= probe { unappliedAnswers.removeLast() }
+        if unappliedAnswers.count < Self.pendingAnswersMax { unappliedAnswers.append(ProbeAnswer(probe: probe, requiredSlot: slot)) }
         recordApplied(upTo: appliedUpTo)
     }
 
     mutating func recordApplied(upTo slot: Slot) {
-        while let answer = pendingAnswers.first, answer.requiredSlot <= slot {
-            asOf = max(asOf ?? answer.probe, answer.probe)
-            pendingAnswers.removeFirst()
+        while let answer = unappliedAnswers.first, answer.requiredSlot <= slot {
+            freshAsOf = max(freshAsOf ?? answer.probe, answer.probe)
+            unappliedAnswers.removeFirst()
         }
     }
 }

@@ -12,13 +12,13 @@ struct PhaseOneRecovery {
     private var nextSlot: Slot
     private let ballot: Ballot
 
-    init(ballot: Ballot, reported: [[SlottedEntry]], log: Log, chosen: ChosenPrefix) {
+    init(ballot: Ballot, reported: [[SlottedEntry]], log: InMemoryLog, chosen: ChosenPrefix) {
         self.ballot = ballot
         stamp = chosen.stamp
         nextSlot = chosen.upTo.next
         // Recover at most α slots, since the configuration that governs later ones is not known yet.
         let window = chosen.upTo.advanced(by: chosen.alpha)
-        let recovered = Self.highestAccepted(in: reported.flatMap { $0 } + log.rows(from: nextSlot), above: chosen.upTo)
+        let recovered = Self.highestBallotValues(in: reported.flatMap { $0 } + log.rows(from: nextSlot), above: chosen.upTo)
         for row in recovered where row.slot <= window {
             while nextSlot < row.slot { append(.noOperation) }
             // Keep timestamps from decreasing along the log. That never changes a value that may have been chosen: its proposer had also
@@ -37,7 +37,7 @@ struct PhaseOneRecovery {
 
     /// For each open slot, the value of the highest ballot that any acceptor of the quorum reported. No other value can have been chosen
     /// (Paxos Made Simple, §2.2, P2c). Ascending by slot.
-    private static func highestAccepted(in rows: [SlottedEntry], above chosenUpTo: Slot) -> [SlottedEntry] {
+    private static func highestBallotValues(in rows: [SlottedEntry], above chosenUpTo: Slot) -> [SlottedEntry] {
         var all = rows.filter { $0.slot > chosenUpTo }
         all.sort { $0.slot != $1.slot ? $0.slot < $1.slot : $0.entry.ballot > $1.entry.ballot }
         var highest: [SlottedEntry] = []

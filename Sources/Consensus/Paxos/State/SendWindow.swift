@@ -13,15 +13,15 @@ struct SendWindow: Hashable, Sendable {
     private var timeout: RetryTimeout
     private var sentUpTo: Slot
     /// The slot whose round trip is being measured. It was sent only once: after a resend, it is unclear which copy was answered.
-    private var roundTripSample: SlotTime?
+    private var roundTripSample: SentSlot?
     /// The value of `acknowledged` when the follower last answered a heartbeat that was sent after all entries in flight. If the next such
     /// reply shows no progress, an entry was lost.
     private var acknowledgedAtLastHeartbeat: Slot?
     /// The slot after which the follower last reported a gap, and when the leader resent the missing entries.
-    private var lastGapResend: SlotTime?
+    private var lastGapResend: SentSlot?
     private var streamedMessages = StreamedMessages()
 
-    private struct SlotTime: Hashable, Sendable {
+    private struct SentSlot: Hashable, Sendable {
         let slot: Slot
         let sentAt: Instant
     }
@@ -56,13 +56,13 @@ struct SendWindow: Hashable, Sendable {
         nextSlotToSend = nextSlotToSend.advanced(by: entries.count)
         if nextSlotToSend.previous > sentUpTo {
             sentUpTo = nextSlotToSend.previous
-            roundTripSample = roundTripSample ?? SlotTime(slot: sentUpTo, sentAt: now)
+            roundTripSample = roundTripSample ?? SentSlot(slot: sentUpTo, sentAt: now)
         }
         bytesInFlight += byteCount
         sentAt = now
     }
 
-    mutating func acknowledge(upTo slot: Slot, in log: Log, _ settings: Settings, at now: Instant) {
+    mutating func acknowledge(upTo slot: Slot, in log: InMemoryLog, _ settings: Settings, at now: Instant) {
         guard slot > acknowledged else { return }
         var passed = acknowledged.next
         while passed <= slot, passed < nextSlotToSend {
@@ -78,7 +78,11 @@ struct SendWindow: Hashable, Sendable {
         acknowledged = slot
         nextSlotToSend = max(nextSlotToSend, slot.next)
         bytesInFlight = nextSlotToSend == slot.next ? 0 : max(0, bytesInFlight)
-        if streamedMessages.isLossProven(byAcknowledgementUpTo: slot) { rewind(settings) } else { streamedMessages.acknowledge(upTo: slot) }
+        if streamedMessages.isLossProven(byAcknowledgementUpTo: slot) {
+            restartFromAcknowledged(settings)
+        } else {
+            streamedMessages.acknowledge(upTo: slot)
+        }
     }
 
     mutating func recordClosedStream() { streamedMessages.recordClosedStream() }
@@ -86,14 +90,14 @@ struct SendWindow: Hashable, Sendable {
     /// Returns the chosen index that a heartbeat announces to this follower. A follower fetches any announced slot that it lacks, so the
     /// index stops short of entries that are still on their way by stream. That holds only if the leader has sent all chosen entries, and
     /// could resend them from memory.
-    func chosenIndexToAnnounce(of chosenUpTo: Slot, in log: Log) -> Slot {
+    func chosenIndexToAnnounce(of chosenUpTo: Slot, in log: InMemoryLog) -> Slot {
         guard let first = streamedMessages.firstSlot, chosenUpTo < nextSlotToSend, log.start <= acknowledged.next else { return chosenUpTo }
         return min(chosenUpTo, max(acknowledged, first.previous))
     }
 
     /// Decides how much to send again for a follower that seems to lack the slot after `acknowledged`.
-    mutating func planRepair(in log: Log, _ settings: Settings, at now: Instant) -> StreamedMessages.Repair {
-        streamedMessages.planRepair(of: acknowledged.next, in: log, stall: now - retransmitTimerStartedAt, settings)
+    mutating func planResend(in log: InMemoryLog, _ settings: Settings, at now: Instant) -> StreamedMessages.LossResponse {
+        streamedMessages.planResend(of: acknowledged.next, in: log, stall: now - retransmitTimerStartedAt, settings)
     }
 
     /// Restarts the retransmission timer with a longer timeout, after a part of what is in flight was sent again.
@@ -104,7 +108,7 @@ struct SendWindow: Hashable, Sendable {
 
     /// Restarts sending after the last acknowledged slot, but with a window of only one message: the link may just be slow, and the other
     /// messages may still arrive.
-    mutating func rewind(_ settings: Settings) {
+    mutating func restartFromAcknowledged(_ settings: Settings) {
         nextSlotToSend = acknowledged.next
         roundTripSample = nil
         streamedMessages = StreamedMessages()
@@ -135,7 +139,7 @@ struct SendWindow: Hashable, Sendable {
         } else if !isDatagram {
             guard now - retransmitTimerStartedAt >= min(timeout.currentTimeout, wait) else { return false }
         }
-        lastGapResend = SlotTime(slot: acknowledged, sentAt: now)
+        lastGapResend = SentSlot(slot: acknowledged, sentAt: now)
         return true
     }
 }

@@ -6,7 +6,7 @@
 /// lost.
 struct StreamedMessages: Hashable, Sendable {
     /// What to do if the follower seems to lack the oldest unacknowledged slot.
-    enum Repair {
+    enum LossResponse {
         /// Send nothing yet. The message may still be in flight, and is too small for a probe.
         case wait
         /// Resend the entries up to this slot. They either serve as a probe, or were sent by datagram before the oldest streamed message.
@@ -18,15 +18,15 @@ struct StreamedMessages: Hashable, Sendable {
     private static let probeSizeDivisor = 4
 
     /// The slots of each message, ascending.
-    private var messages: [ClosedRange<Slot>] = []
-    private var probeEnd: Slot?
+    private var slotsByMessage: [ClosedRange<Slot>] = []
+    private var lastProbeSlot: Slot?
     /// Whether the stream has closed, and no message that was sent since then has been acknowledged.
     private var isStreamBroken = false
 
     /// The first slot of the oldest message. Nil if no message is known to be on a working stream.
-    var firstSlot: Slot? { isStreamBroken ? nil : messages.first?.lowerBound }
+    var firstSlot: Slot? { isStreamBroken ? nil : slotsByMessage.first?.lowerBound }
 
-    mutating func recordSent(_ slots: ClosedRange<Slot>) { messages.append(slots) }
+    mutating func recordSent(_ slots: ClosedRange<Slot>) { slotsByMessage.append(slots) }
 
     mutating func recordClosedStream() {
         self = StreamedMessages()
@@ -34,18 +34,18 @@ struct StreamedMessages: Hashable, Sendable {
     }
 
     /// Whether an acknowledgement up to `slot` proves a loss: it covers the probe, but not the rest of the message that was sent before it.
-    func isLossProven(byAcknowledgementUpTo slot: Slot) -> Bool { slot == probeEnd }
+    func isLossProven(byAcknowledgementUpTo slot: Slot) -> Bool { slot == lastProbeSlot }
 
     mutating func acknowledge(upTo slot: Slot) {
-        let arrivedCount = messages.prefix { $0.upperBound <= slot }.count
-        messages.removeFirst(arrivedCount)
+        let arrivedCount = slotsByMessage.prefix { $0.upperBound <= slot }.count
+        slotsByMessage.removeFirst(arrivedCount)
         if arrivedCount > 0 { isStreamBroken = false }
-        if let end = probeEnd, end <= slot { probeEnd = nil }
+        if let end = lastProbeSlot, end <= slot { lastProbeSlot = nil }
     }
 
     /// Decides what to resend for the slot `missing`. `stall` is how long the follower has acknowledged nothing new.
-    mutating func planRepair(of missing: Slot, in log: Log, stall: TimeSpan, _ settings: Settings) -> Repair {
-        guard !isStreamBroken, let oldest = messages.first, log[missing] != nil else { return .assumeLoss }
+    mutating func planResend(of missing: Slot, in log: InMemoryLog, stall: TimeSpan, _ settings: Settings) -> LossResponse {
+        guard !isStreamBroken, let oldest = slotsByMessage.first, log[missing] != nil else { return .assumeLoss }
         guard oldest.contains(missing) else { return .resend(through: oldest.lowerBound.previous) }
         let entries = log.entries(from: missing, through: oldest.upperBound, byteLimit: settings.messageBytesMax)
         // A probe sent by datagram could overtake its message, so add entries until the probe is too long for a datagram.
@@ -59,7 +59,7 @@ struct StreamedMessages: Hashable, Sendable {
             return stall < settings.transitTimeMax(byteCount: entries.byteCount) ? .wait : .assumeLoss
         }
         let end = missing.advanced(by: probeCount - 1)
-        probeEnd = end
+        lastProbeSlot = end
         return .resend(through: end)
     }
 }

@@ -69,8 +69,8 @@ extension ReplicatedSettings {
     /// Decodes the payload. Returns nil if it is malformed, or has a feature level that this release does not support.
     fileprivate init?(payload: [UInt8]) {
         guard payload.count == 6 else { return nil }
-        let level = FeatureLevel(rawValue: integer(payload, at: 0))
-        let alpha: UInt32 = integer(payload, at: 2)
+        let level = FeatureLevel(rawValue: littleEndianInteger(payload, at: 0))
+        let alpha: UInt32 = littleEndianInteger(payload, at: 2)
         guard level <= .newest, alpha > 0 else { return nil }
         self.init(level: level, alpha: Int(alpha))
     }
@@ -82,12 +82,13 @@ extension Configuration {
         guard payload.count >= 8, (payload.count - 8) % memberSize == 0 else { return nil }
         var members: [Member] = []
         for start in stride(from: 8, to: payload.count, by: memberSize) {
-            let node = NodeID(rawValue: integer(payload, at: start))
+            let node = NodeID(rawValue: littleEndianInteger(payload, at: start))
             let voter = payload[start + 10]
             guard voter <= 1, members.last.map({ $0.node < node }) ?? true else { return nil }
-            members.append(Member(node: node, incarnation: Incarnation(rawValue: integer(payload, at: start + 2)), isVoter: voter == 1))
+            members.append(
+                Member(node: node, incarnation: Incarnation(rawValue: littleEndianInteger(payload, at: start + 2)), isVoter: voter == 1))
         }
-        self.init(number: integer(payload, at: 0), members: members)
+        self.init(number: littleEndianInteger(payload, at: 0), members: members)
     }
 }
 
@@ -95,6 +96,6 @@ func append<Number: FixedWidthInteger>(_ number: Number, to bytes: inout [UInt8]
     withUnsafeBytes(of: number.littleEndian) { bytes.append(contentsOf: $0) }
 }
 
-func integer<Number: FixedWidthInteger>(_ bytes: [UInt8], at offset: Int) -> Number {
+func littleEndianInteger<Number: FixedWidthInteger>(_ bytes: [UInt8], at offset: Int) -> Number {
     bytes.withUnsafeBytes { Number(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: Number.self)) }
 }

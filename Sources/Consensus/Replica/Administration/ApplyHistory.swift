@@ -24,7 +24,7 @@ struct ApplyHistory {
 
     /// A lower bound on how long a follower that is at `slot` has lagged: the time since this replica applied a later slot. Zero if it has
     /// applied none, however long the shard has been idle.
-    func timeAhead(of slot: Slot, at now: Instant) -> TimeSpan {
+    func lagTime(of slot: Slot, at now: Instant) -> TimeSpan {
         samples.first { $0.slot > slot }.map { now - $0.takenAt } ?? .zero
     }
 }

@@ -18,7 +18,7 @@ package enum ShardOperatorTask: Hashable, Sendable {
 
 package enum AdministrationReply: Hashable, Sendable {
     case done
-    case snapshot(SnapshotOffer)
+    case snapshot(SnapshotDescriptor)
     case encodedResult([UInt8])
     case integerResult(Int)
     case progressText(String)

@@ -69,7 +69,7 @@ package struct ShardReport: Hashable, Sendable {
     package let timeWaitingToLearnKeyRange: TimeSpan?
     package let snapshotFetchProgress: SnapshotFetch.Progress?
     /// The last snapshot that this replica has made or offered to a peer since the process started.
-    package let newestSnapshot: SnapshotOffer?
+    package let newestSnapshot: SnapshotDescriptor?
     /// The disk space that was recently lacking to make or receive a snapshot, if any.
     package let snapshotDiskShortage: DiskShortage?
     package let peers: [PeerProgress]
@@ -150,7 +150,7 @@ package struct ShardReport: Hashable, Sendable {
         peers = group.peerProgress
         followerLagTimes = group.peerProgress.filter { $0.repliedAt != nil }.reduce(into: [:]) { times, peer in
             // For a quiescent group, use the acknowledged slot, since its followers do not report their applied index.
-            times[peer.node] = history.timeAhead(of: replica.status.isQuiescent ? peer.acknowledged : peer.appliedUpTo, at: now)
+            times[peer.node] = history.lagTime(of: replica.status.isQuiescent ? peer.acknowledged : peer.appliedUpTo, at: now)
         }
         featureLevel = group.level
         slotWindowSize = group.settings.alpha

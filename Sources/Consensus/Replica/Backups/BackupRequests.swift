@@ -14,9 +14,9 @@ final class BackupRequests {
     private let shardName: String
     private let replica: Replica
     private let snapshotExchange: SnapshotExchange
-    private var logHolds = LogRetentionHolds()
+    private var logRetentionHolds = LogRetentionHolds()
     /// For each snapshot that is being made, the first slot that it may not include. The log is kept from there until the snapshot is done.
-    /// An entry in `logHolds` would not do, since it could expire before a large snapshot is finished.
+    /// An entry in `logRetentionHolds` would not do, since it could expire before a large snapshot is finished.
     private var retainedLogStartsByRequest: [UInt64: Slot] = [:]
     private var logEndQueryCompletions: [QueryID: (AdministrationReply) -> Void] = [:]
     private var logReadsInFlight: Int = 0
@@ -29,7 +29,7 @@ final class BackupRequests {
     }
 
     /// The slots from which backups will still read the log. Compaction has to keep the entries from each of them on.
-    var retainedLogStarts: [Slot] { logHolds.retainedLogStarts(at: replica.timing.now) + retainedLogStartsByRequest.values }
+    var retainedLogStarts: [Slot] { logRetentionHolds.retainedLogStarts(at: replica.timing.now) + retainedLogStartsByRequest.values }
 
     private var snapshotsBusyReply: AdministrationReply { .busy("\(shardName) is making or reading other snapshots; try again") }
     private var logBusyReply: AdministrationReply { .busy("other backups are reading the log of \(shardName); try again") }
@@ -56,9 +56,9 @@ final class BackupRequests {
         )
     }
 
-    private func snapshotFinished(_ offer: SnapshotOffer?, _ token: UInt64) {
+    private func snapshotFinished(_ offer: SnapshotDescriptor?, _ token: UInt64) {
         retainedLogStartsByRequest[token] = nil
-        if let offer { logHolds.retainLog(from: offer.slot.next, at: replica.timing.now) }
+        if let offer { logRetentionHolds.retainLog(from: offer.slot.next, at: replica.timing.now) }
     }
 
     func readSnapshot(slot: Slot, offset: UInt64, completion: @escaping (AdministrationReply) -> Void) {
@@ -130,7 +130,7 @@ final class BackupRequests {
 
     func readLog(from slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
         guard logReadsInFlight < Self.pendingRequestsPerKindMax else { return completion(logBusyReply) }
-        logHolds.retainLog(from: slot, at: replica.timing.now)
+        logRetentionHolds.retainLog(from: slot, at: replica.timing.now)
         // Return only entries that have been passed to the table. In later slots, the ledger may still have a value that was not chosen.
         let last = replica.group.queuedForApplyUpTo
         guard slot <= last else { return completion(.encodedResult(LogPage([], lastAvailableSlot: last).bytes)) }

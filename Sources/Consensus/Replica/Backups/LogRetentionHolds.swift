@@ -20,6 +20,6 @@ package struct LogRetentionHolds: Sendable {
     package func retainedLogStarts(at now: Instant) -> [Slot] { holds.filter { Self.isHoldActive(since: $0.since, at: now) }.map(\.slot) }
 
     private static func isHoldActive(since: Instant, at now: Instant) -> Bool {
-        now < since + holdCoalescingWindow + SnapshotServing.logRetentionAfterLastRequest
+        now < since + holdCoalescingWindow + SnapshotSender.logRetentionAfterLastRequest
     }
 }

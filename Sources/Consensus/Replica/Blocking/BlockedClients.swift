@@ -16,9 +16,9 @@ final class BlockedClients {
     private let messageTransport: ServiceMessageRouter
     private let readLocalTable: (Query, @escaping (Outcome?) -> Void) -> Void
 
-    private var queues = WaiterQueues()
+    private var waiterQueues = WaiterQueues()
     private var reservations = ElementReservations()
-    private(set) lazy var typeChecks = BlockedKeyTypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
+    private(set) lazy var keyTypeChecks = BlockedKeyTypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
     /// When to check the keys again, after the table has failed to answer a check. Nil otherwise.
     private var elementCheckRetryAt: Instant?
     private var isElementCheckInFlight = false
@@ -32,37 +32,37 @@ final class BlockedClients {
     }
 
     /// Whether the table has to report changed keys: clients are waiting, or a reserved element has not been taken yet.
-    var needsKeyChangeReports: Bool { !queues.isEmpty || !reservations.isEmpty }
+    var needsKeyChangeReports: Bool { !waiterQueues.isEmpty || !reservations.isEmpty }
 
     func addWaiter(_ token: UInt64, from node: NodeID, _ command: AwaitElements) {
         let id = QueryID(node: node, requestToken: token)
         guard replica.status.leads != nil else { return refuse(id) }
-        let waiter = Waiter(id, command, expiresAt: replica.timing.now + ShardLimits.blockingLongPollTimeout)
-        for earlier in queues.waiters(of: waiter.client) where earlier.id == id { queues.remove(earlier) }
+        let waiter = BlockedRequest(id, command, expiresAt: replica.timing.now + ShardLimits.blockingLongPollTimeout)
+        for earlier in waiterQueues.waiters(of: waiter.client) where earlier.id == id { waiterQueues.remove(earlier) }
         // If a woken client asks to wait again, it failed to take the element that was reserved for it. Release that element for others.
         releaseReservations(command.keys, of: waiter.client)
-        queues.insert(waiter)
+        waiterQueues.insert(waiter)
         checkForAvailableElements()
-        if waiter.needsKeyTypeCheck { typeChecks.add(waiter) }
+        if waiter.needsKeyTypeCheck { keyTypeChecks.add(waiter) }
     }
 
     /// Removes a client that has timed out or disconnected. Another client can then have the element that was reserved for it.
     func removeClient(_ node: NodeID, _ command: StopAwaiting) {
-        let client = Waiter.ClientID(node: node, blockedAtMicroseconds: command.arrival)
-        for waiter in queues.waiters(of: client) { answer(waiter, isWoken: false) }
+        let client = BlockedRequest.ClientID(node: node, blockedAtMicroseconds: command.arrival)
+        for waiter in waiterQueues.waiters(of: client) { answer(waiter, isWoken: false) }
         releaseReservations(command.keys, of: client)
         checkForAvailableElements()
     }
 
-    private func releaseReservations(_ keys: [Key], of client: Waiter.ClientID) {
-        for key in keys where reservations.removeIfReserved(key, for: client) { queues.scheduleElementCheck(key: key) }
+    private func releaseReservations(_ keys: [Key], of client: BlockedRequest.ClientID) {
+        for key in keys where reservations.removeIfReserved(key, for: client) { waiterQueues.scheduleElementCheck(key: key) }
     }
 
     /// Answers the waiter's request with an integer. 1 wakes the client. 0 and -1 both tell its node to send the request again: 0 if the
     /// keys' types have been checked, so that wrong types are ignored from now on, and -1 if they have not.
-    private func answer(_ waiter: Waiter, isWoken: Bool) {
+    private func answer(_ waiter: BlockedRequest, isWoken: Bool) {
         guard !waiter.isRemovedFromQueues else { return }
-        queues.remove(waiter)
+        waiterQueues.remove(waiter)
         messageTransport.send(
             .answer(token: waiter.id.requestToken, .integer(isWoken ? 1 : waiter.needsKeyTypeCheck ? -1 : 0)), to: waiter.id.node)
     }
@@ -77,8 +77,8 @@ final class BlockedClients {
     func refuseAllUnlessLeader() {
         guard needsKeyChangeReports, replica.status.leads == nil else { return }
         reservations = ElementReservations()
-        for waiter in queues.allWaiters {
-            queues.remove(waiter)
+        for waiter in waiterQueues.allWaiters {
+            waiterQueues.remove(waiter)
             refuse(waiter.id)
         }
     }
@@ -89,31 +89,31 @@ final class BlockedClients {
     func keysChanged(_ changes: KeyChanges?) {
         guard needsKeyChangeReports else { return }
         guard let changes, !changes.isFlushed else {
-            queues.scheduleAllElementChecks()
+            waiterQueues.scheduleAllElementChecks()
             return checkForAvailableElements()
         }
         for change in changes.changes {
             if change.events.isEmpty || change.events.contains(where: { Self.popEventNames.contains($0.name) }) {
-                reservations.endOldest(of: change.key)
+                reservations.endOldestReservation(of: change.key)
             }
-            queues.scheduleElementCheck(key: change.key)
+            waiterQueues.scheduleElementCheck(key: change.key)
         }
         checkForAvailableElements()
     }
 
     var deadline: Instant {
         min(
-            queues.nextToExpire?.expiresAt ?? .distantFuture, reservations.deadline, elementCheckRetryAt ?? .distantFuture,
-            typeChecks.deadline)
+            waiterQueues.nextToExpire?.expiresAt ?? .distantFuture, reservations.deadline, elementCheckRetryAt ?? .distantFuture,
+            keyTypeChecks.deadline)
     }
 
     func tick() {
         let now = replica.timing.now
-        while let waiter = queues.nextToExpire, waiter.expiresAt <= now { answer(waiter, isWoken: false) }
-        while let key = reservations.endOneExpired(at: now) { queues.scheduleElementCheck(key: key) }
+        while let waiter = waiterQueues.nextToExpire, waiter.expiresAt <= now { answer(waiter, isWoken: false) }
+        while let key = reservations.endOneExpiredReservation(at: now) { waiterQueues.scheduleElementCheck(key: key) }
         if now >= elementCheckRetryAt ?? .distantFuture { elementCheckRetryAt = nil }
         checkForAvailableElements()
-        typeChecks.tick()
+        keyTypeChecks.tick()
     }
 
     // MARK: Waking clients whose keys have elements
@@ -124,7 +124,7 @@ final class BlockedClients {
 
     private func checkForAvailableElements() {
         guard !isElementCheckInFlight, elementCheckRetryAt == nil else { return }
-        let questions = queues.takeWakeConditionsToCheck(atMost: Self.conditionsPerCheckMax)
+        let questions = waiterQueues.takeWakeConditionsToCheck(atMost: Self.conditionsPerCheckMax)
         guard !questions.isEmpty else { return }
         isElementCheckInFlight = true
         readLocalTable(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in
@@ -133,11 +133,11 @@ final class BlockedClients {
             isElementCheckInFlight = false
             if outcome == .failed(.keysElsewhere) {
                 // Some keys have moved to another shard. End the requests, so that the clients' nodes send them again, to the right shard.
-                for waiter in questions.flatMap(queues.waiters(waitingFor:)) { answer(waiter, isWoken: false) }
+                for waiter in questions.flatMap(waiterQueues.waiters(waitingFor:)) { answer(waiter, isWoken: false) }
                 return checkForAvailableElements()
             }
             guard case .transaction(let outcomes?) = outcome, outcomes.count == questions.count else {
-                for question in questions { queues.scheduleElementCheck(question) }
+                for question in questions { waiterQueues.scheduleElementCheck(question) }
                 elementCheckRetryAt = replica.timing.now + Self.failedCheckRetryDelay
                 return replica.timing.scheduleEndOfIteration()
             }
@@ -153,11 +153,11 @@ final class BlockedClients {
         // First wake all clients that will get an error, or that only read a stream. They take no element from the others, so they need no
         // reservation.
         for question in questions where answers[question] == .some(nil) || !question.consumesElement && answers[question] != 0 {
-            for waiter in queues.waiters(waitingFor: question) { answer(waiter, isWoken: true) }
+            for waiter in waiterQueues.waiters(waitingFor: question) { answer(waiter, isWoken: true) }
         }
         func hasElement(_ question: AwaitElements) -> Bool { (answers[question] ?? 0) ?? 0 > reservations.count(of: question.keys[0]) }
         var open = questions.filter(hasElement)
-        while let waiter = open.compactMap(queues.firstWaiter(waitingFor:)).min(by: {
+        while let waiter = open.compactMap(waiterQueues.firstWaiter(waitingFor:)).min(by: {
             $0.client.blockedAtMicroseconds < $1.client.blockedAtMicroseconds
         }),
             let question = waiter.wakeConditions.first(where: hasElement)

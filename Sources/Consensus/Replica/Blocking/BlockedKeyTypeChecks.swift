@@ -19,20 +19,20 @@ final class BlockedKeyTypeChecks {
     private static let readsInFlightMax: Int = 256
 
     private unowned let replica: Replica
-    private let onWrongType: (Waiter) -> Void
-    private var queuedChecks: Deque<(waiter: Waiter, read: ReadKind)> = []
+    private let onWrongType: (BlockedRequest) -> Void
+    private var queuedChecks: Deque<(waiter: BlockedRequest, read: ReadKind)> = []
     /// The type checks whose reads are in flight, by the ID of the blocked client's request.
-    private var readsInFlight: [QueryID: (waiter: Waiter, read: ReadKind)] = [:]
+    private var readsInFlight: [QueryID: (waiter: BlockedRequest, read: ReadKind)] = [:]
     /// The waiters whose check is repeated at `retryAt`, because their keys were locked or their reads were refused.
-    private var waitersToRetry: Deque<Waiter> = []
+    private var waitersToRetry: Deque<BlockedRequest> = []
     private var retryAt: Instant = .distantFuture
 
-    init(_ replica: Replica, onWrongType: @escaping (Waiter) -> Void) {
+    init(_ replica: Replica, onWrongType: @escaping (BlockedRequest) -> Void) {
         self.replica = replica
         self.onWrongType = onWrongType
     }
 
-    func add(_ waiter: Waiter) {
+    func add(_ waiter: BlockedRequest) {
         queuedChecks.append((waiter, .linearizable))
         startReads()
     }

@@ -8,11 +8,11 @@ import DequeModule
 struct ElementReservations {
     private final class Reservation {
         let key: Key
-        let client: Waiter.ClientID
+        let client: BlockedRequest.ClientID
         let expiresAt: Instant
         var hasEnded: Bool = false
 
-        init(key: Key, client: Waiter.ClientID, expiresAt: Instant) {
+        init(key: Key, client: BlockedRequest.ClientID, expiresAt: Instant) {
             self.key = key
             self.client = client
             self.expiresAt = expiresAt
@@ -31,24 +31,24 @@ struct ElementReservations {
 
     func count(of key: Key) -> Int64 { Int64(reservationsByKey[key]?.count ?? 0) }
 
-    mutating func reserveElement(_ key: Key, for client: Waiter.ClientID, at now: Instant) {
+    mutating func reserveElement(_ key: Key, for client: BlockedRequest.ClientID, at now: Instant) {
         let reservation = Reservation(key: key, client: client, expiresAt: now + Self.timeout)
         reservationsByKey[key, default: []].append(reservation)
         reservationsByDeadline.append(reservation)
     }
 
-    mutating func endOldest(of key: Key) { if reservationsByKey[key] != nil { endReservation(at: 0, of: key) } }
+    mutating func endOldestReservation(of key: Key) { if reservationsByKey[key] != nil { endReservation(at: 0, of: key) } }
 
-    mutating func removeIfReserved(_ key: Key, for client: Waiter.ClientID) -> Bool {
+    mutating func removeIfReserved(_ key: Key, for client: BlockedRequest.ClientID) -> Bool {
         guard let index = reservationsByKey[key]?.firstIndex(where: { $0.client == client }) else { return false }
         endReservation(at: index, of: key)
         return true
     }
 
     /// Ends one reservation that has timed out, and returns its key. Nil if none has timed out.
-    mutating func endOneExpired(at now: Instant) -> Key? {
+    mutating func endOneExpiredReservation(at now: Instant) -> Key? {
         guard let first = reservationsByDeadline.first, first.expiresAt <= now else { return nil }
-        endOldest(of: first.key)
+        endOldestReservation(of: first.key)
         return first.key
     }
 

@@ -5,7 +5,7 @@ import DecreeRows
 import DequeModule
 
 /// A blocked client's request to be woken, as the leader stores it. It ends at `expiresAt`, and the client's node then sends another.
-final class Waiter {
+final class BlockedRequest {
     /// Identifies a blocked client across the successive requests that its node sends for it.
     struct ClientID: Hashable {
         let node: NodeID
@@ -40,7 +40,7 @@ final class Waiter {
 struct WaiterQueues {
     private struct Queue {
         /// The waiters, in the order in which their clients blocked.
-        var waiters: Deque<Waiter> = []
+        var waiters: Deque<BlockedRequest> = []
         var needsCheckForElements: Bool = false
     }
 
@@ -49,21 +49,21 @@ struct WaiterQueues {
     /// created. Sorting by these numbers makes the order of checks deterministic.
     private var queueNumbersByKey: [Key: [AwaitElements: Int]] = [:]
     private var createdQueueCount: Int = 0
-    private var waitersByClient: [Waiter.ClientID: [Waiter]] = [:]
+    private var waitersByClient: [BlockedRequest.ClientID: [BlockedRequest]] = [:]
     /// All waiters, ascending by `expiresAt`. One that has been removed stays here until it reaches the front.
-    private var waitersByDeadline: Deque<Waiter> = []
+    private var waitersByDeadline: Deque<BlockedRequest> = []
     /// The wake conditions that have to be checked against the table again. Some may have no waiters any more.
     private var wakeConditionsToCheck: Deque<AwaitElements> = []
 
     var isEmpty: Bool { waitersByDeadline.isEmpty }
-    var allWaiters: [Waiter] { waitersByDeadline.filter { !$0.isRemovedFromQueues } }
-    var nextToExpire: Waiter? { waitersByDeadline.first }
+    var allWaiters: [BlockedRequest] { waitersByDeadline.filter { !$0.isRemovedFromQueues } }
+    var nextToExpire: BlockedRequest? { waitersByDeadline.first }
 
-    func waiters(of client: Waiter.ClientID) -> [Waiter] { waitersByClient[client] ?? [] }
-    func waiters(waitingFor question: AwaitElements) -> [Waiter] { Array(queuesByWakeCondition[question]?.waiters ?? []) }
-    func firstWaiter(waitingFor question: AwaitElements) -> Waiter? { queuesByWakeCondition[question]?.waiters.first }
+    func waiters(of client: BlockedRequest.ClientID) -> [BlockedRequest] { waitersByClient[client] ?? [] }
+    func waiters(waitingFor question: AwaitElements) -> [BlockedRequest] { Array(queuesByWakeCondition[question]?.waiters ?? []) }
+    func firstWaiter(waitingFor question: AwaitElements) -> BlockedRequest? { queuesByWakeCondition[question]?.waiters.first }
 
-    mutating func insert(_ waiter: Waiter) {
+    mutating func insert(_ waiter: BlockedRequest) {
         waitersByClient[waiter.client, default: []].append(waiter)
         waitersByDeadline.append(waiter)
         for question in waiter.wakeConditions {
@@ -77,7 +77,7 @@ struct WaiterQueues {
         }
     }
 
-    mutating func remove(_ waiter: Waiter) {
+    mutating func remove(_ waiter: BlockedRequest) {
         guard !waiter.isRemovedFromQueues else { return }
         waiter.isRemovedFromQueues = true
         waitersByClient[waiter.client]?.removeAll { $0 === waiter }
@@ -94,12 +94,12 @@ struct WaiterQueues {
         }
     }
 
-    private static func index(of waiter: Waiter, in waiters: Deque<Waiter>) -> Int? {
+    private static func index(of waiter: BlockedRequest, in waiters: Deque<BlockedRequest>) -> Int? {
         waiters[..<insertionIndex(of: waiter.client.blockedAtMicroseconds, in: waiters)].lastIndex { $0 === waiter }
     }
 
     /// Returns the index of the first waiter whose client blocked later than `arrival`.
-    private static func insertionIndex(of arrival: Int64, in waiters: Deque<Waiter>) -> Int {
+    private static func insertionIndex(of arrival: Int64, in waiters: Deque<BlockedRequest>) -> Int {
         var low = 0
         var high = waiters.count
         while low < high {

@@ -15,7 +15,7 @@ final class KeyChangePublisher {
     private static let subscriptionTimeout: TimeSpan = .milliseconds(10_000)
     /// The lower limit for `stalenessBound`, which applies even if `stalenessMax` is less. A healthy replica would exceed a shorter bound
     /// now and then, and client-side caches would be emptied for nothing.
-    private static let stalenessBoundFloor: TimeSpan = .milliseconds(1000)
+    private static let stalenessBoundMin: TimeSpan = .milliseconds(1000)
 
     private let replica: Replica
     private let stalenessBound: TimeSpan
@@ -31,7 +31,7 @@ final class KeyChangePublisher {
 
     init(_ replica: Replica, stalenessMax: TimeSpan, table: any TablePort, messageTransport: ServiceMessageRouter) {
         self.replica = replica
-        stalenessBound = max(stalenessMax, Self.stalenessBoundFloor)
+        stalenessBound = max(stalenessMax, Self.stalenessBoundMin)
         self.table = table
         self.messageTransport = messageTransport
     }

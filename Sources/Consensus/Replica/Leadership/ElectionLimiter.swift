@@ -6,10 +6,10 @@ package import DecreePaxos
 package final class ElectionLimiter {
     private let concurrentCandidatesMax: Int
     private let heartbeatingLeadersMax: Int
-    package let candidates = ReplicaCounter()
+    package let candidateCounter = ReplicaCounter()
     /// Counts the replicas that lead an active group. Only these send heartbeats of their own, since idle (quiescent) groups share the
     /// node's.
-    fileprivate let heartbeatingLeaders = ReplicaCounter()
+    fileprivate let heartbeatingLeaderCounter = ReplicaCounter()
     /// Counts the replicas that lead a newly created group, from its first election until it falls idle.
     fileprivate let leadersOfNewGroups = ReplicaCounter()
     /// Counts the replicas whose chosen index has advanced, and is not written to their ledgers yet.
@@ -47,7 +47,7 @@ package final class ElectionLimiter {
     /// Whether a replica may become a candidate now. If its group prefers another node as leader, that peer gets time to campaign first: if
     /// this node won, it would soon have to hand leadership over.
     package func mayCampaign(preferredPeer preferred: NodeID?, leaderlessSince since: Instant, at now: Instant) -> Bool {
-        guard candidates.replicaCount < concurrentCandidatesMax else { return false }
+        guard candidateCounter.replicaCount < concurrentCandidatesMax else { return false }
         guard let preferred, now - since < Self.preferredLeaderWaitMax else { return true }
         return now >= peerStartupGraceEndsAt && lastElectionWonAt[preferred].map { now - $0 >= Self.campaignDelayAfterPeerWin } ?? true
     }
@@ -56,12 +56,15 @@ package final class ElectionLimiter {
     /// them together would delay heartbeats and cause further elections. Candidates count towards the limit only while some new group has a
     /// leader here, since they may lack a majority and never win.
     fileprivate var hasCapacityForNewGroup: Bool {
-        leadersOfNewGroups.replicaCount == 0 || leadersOfNewGroups.replicaCount + candidates.replicaCount < Self.concurrentNewGroupsMax
+        leadersOfNewGroups.replicaCount == 0
+            || leadersOfNewGroups.replicaCount + candidateCounter.replicaCount < Self.concurrentNewGroupsMax
     }
 
     /// Whether this node's leaders send so many heartbeats that they use much of a CPU. The threshold is divided by `backoff`, the node's
     /// overload factor, since an overloaded node has less CPU time to spare.
-    func hasManyHeartbeatingLeaders(backoff: Int64) -> Bool { heartbeatingLeaders.replicaCount * Int(backoff) > heartbeatingLeadersMax }
+    func hasManyHeartbeatingLeaders(backoff: Int64) -> Bool {
+        heartbeatingLeaderCounter.replicaCount * Int(backoff) > heartbeatingLeadersMax
+    }
 
     package func mayHandOverLeadership(at now: Instant) -> Bool { now >= nextHandoverAt }
 
@@ -75,7 +78,7 @@ package final class ElectionLimiter {
 }
 
 /// Registers one replica's state with the node's `ElectionLimiter`, and asks that limiter whether the replica may campaign.
-struct ElectionGate {
+struct ElectionLimiterClient {
     private struct LimiterRegistrations {
         var asCandidate: ReplicaCounter.Registration?
         var asHeartbeatingLeader: ReplicaCounter.Registration?
@@ -104,8 +107,9 @@ struct ElectionGate {
     }
 
     mutating func recordStatusChange(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {
-        limiter.candidates.update(&limiterRegistrations.asCandidate, isCounted: new.isCandidate)
-        limiter.heartbeatingLeaders.update(&limiterRegistrations.asHeartbeatingLeader, isCounted: new.leads != nil && !new.isQuiescent)
+        limiter.candidateCounter.update(&limiterRegistrations.asCandidate, isCounted: new.isCandidate)
+        limiter.heartbeatingLeaderCounter.update(
+            &limiterRegistrations.asHeartbeatingLeader, isCounted: new.leads != nil && !new.isQuiescent)
         limiter.replicasWithUnsavedChosenIndex.update(
             &limiterRegistrations.asReplicaWithUnsavedChosenIndex, isCounted: new.hasUnsavedChosenIndex)
         if let end = limiterRegistrations.asLeaderOfNewGroup?.endsAt, new.leads == nil || new.isQuiescent || clocks.now >= end {

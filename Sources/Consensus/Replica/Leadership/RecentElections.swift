@@ -2,8 +2,8 @@ import DecreePaxos
 
 /// Tells whether a group's leader keeps changing, by the elections that one replica has seen.
 struct RecentElections {
-    private static let countingWindow = TimeSpan.milliseconds(120_000)
-    /// This many elections within `countingWindow` mean that the leadership is unstable. A rolling restart causes fewer.
+    private static let electionCountWindow = TimeSpan.milliseconds(120_000)
+    /// This many elections within `electionCountWindow` mean that the leadership is unstable. A rolling restart causes fewer.
     private static let unstableElectionCountMin = 6
     /// The leadership counts as stable again once one leader has stayed for this long.
     private static let stableLeaderTenureMin = TimeSpan.milliseconds(30_000)
@@ -17,14 +17,14 @@ struct RecentElections {
     mutating func record(_ elected: Ballot, configuration number: UInt64?, at now: Instant) {
         guard exchange(&lastElectedBallot, with: elected) != elected else { return }
         guard exchange(&lastConfigurationNumber, with: number) == number else { return electionTimes = [] }
-        electionTimes.removeAll { now - $0 > Self.countingWindow }
+        electionTimes.removeAll { now - $0 > Self.electionCountWindow }
         electionTimes.append(now)
     }
 
     /// Returns the number of elections in the last two minutes if the leadership is unstable: there were many, and the last one is recent.
     /// Otherwise returns nil.
     func countIfUnstable(at now: Instant) -> Int? {
-        let count = electionTimes.count { now - $0 <= Self.countingWindow }
+        let count = electionTimes.count { now - $0 <= Self.electionCountWindow }
         guard count >= Self.unstableElectionCountMin, let last = electionTimes.last, now - last < Self.stableLeaderTenureMin else {
             return nil
         }

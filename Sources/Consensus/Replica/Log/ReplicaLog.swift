@@ -8,7 +8,7 @@ final class ReplicaLog {
     private static let followerLivenessTimeout: TimeSpan = .milliseconds(30_000)
 
     private let ledger: any LedgerPort
-    private var compaction: CompactionPolicy
+    private var compactionPolicy: CompactionPolicy
     private let bytesPerLedgerReadMax: Int
     /// The writes that have arrived since the last commit began, merged into one.
     private var pendingWrite: LedgerWrite?
@@ -16,7 +16,7 @@ final class ReplicaLog {
     /// with nil would copy the write.
     private(set) var hasPendingWrite: Bool = false
     private(set) var isCommitting: Bool = false
-    private var peerRequestsByReadID: [UInt64: LogRequest] = [:]
+    private var peerRequestsByReadID: [UInt64: PeerLogRequest] = [:]
     private var localCallbacksByReadID: [UInt64: ([SlottedEntry]) -> Void] = [:]
     private var lastReadID: UInt64 = 0
     private(set) var tableDurableUpTo = Slot.none
@@ -32,7 +32,7 @@ final class ReplicaLog {
         compactedUpTo = recovered.compactedUpTo
         durableChosenIndex = recovered.recordedChosenUpTo
         self.bytesPerLedgerReadMax = bytesPerLedgerReadMax
-        compaction = CompactionPolicy(slotsKeptForCatchUp: tailSlots)
+        compactionPolicy = CompactionPolicy(slotsKeptForCatchUp: tailSlots)
     }
 
     var pendingPeerReadCount: Int { peerRequestsByReadID.count }
@@ -47,7 +47,7 @@ final class ReplicaLog {
         guard !isCommitting, hasPendingWrite, let write = pendingWrite.take() else { return }
         hasPendingWrite = false
         isCommitting = true
-        compaction.recordWrittenEntries(write.entries)
+        compactionPolicy.recordWrittenEntries(write.entries)
         // Wait until the other shards on this thread have queued their messages too, so that one flush of the network sends them all.
         timing.runAfterAllShardsEndIteration { [ledger] in
             // Flush the messages before the local commit, so that the followers commit in parallel with this replica. If the commit began
@@ -57,7 +57,7 @@ final class ReplicaLog {
         }
     }
 
-    func readForPeer(_ request: LogRequest) {
+    func readForPeer(_ request: PeerLogRequest) {
         lastReadID += 1
         peerRequestsByReadID[lastReadID] = request
         ledger.read(
@@ -72,7 +72,7 @@ final class ReplicaLog {
     }
 
     /// Removes and returns the peer's request that a completed ledger read answers. Nil if the read was for this node itself.
-    func takePeerRequest(of read: LedgerReadRequest) -> LogRequest? { peerRequestsByReadID.removeValue(forKey: read.requestID) }
+    func takePeerRequest(of read: LedgerReadRequest) -> PeerLogRequest? { peerRequestsByReadID.removeValue(forKey: read.requestID) }
 
     func handleStorageEvent(_ event: StorageEvent) {
         switch event {
@@ -99,7 +99,8 @@ final class ReplicaLog {
         // Keep the entries that any live follower has not both acknowledged and applied. A follower that waits for a snapshot has
         // acknowledged nothing to a new leader, so the whole log is kept for it.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
-        let upTo = compaction.lastDeletableSlot(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeDiskSpace)
+        let upTo = compactionPolicy.lastDeletableSlot(
+            durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeDiskSpace)
         invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
         // While a peer is behind, raise the log's size limit by twice the table's size. The log has to keep all writes that arrive while
         // the peer fetches a snapshot, which takes longer for a larger table. Beyond that size, a new snapshot is cheaper than the log

@@ -47,11 +47,11 @@ package struct ReadTime: Hashable, Sendable {
     /// If set, a read fails with `expiryPending` when it meets a key that has expired by `groupClockMilliseconds`, but not by the newest
     /// time in an applied entry. Reporting that key as gone would be unsafe, since a later leader with a slower clock could still find it.
     package let failsOnUnloggedExpiry: Bool
-    package let deferredCommandsToAwait: DeferredCommands.Wait
+    package let deferredCommandsToAwait: DeferredCommands.ReadWaitPolicy
 
     package init(
         groupClockMilliseconds: UInt64 = 0, failsOnUnloggedExpiry: Bool = false,
-        deferredCommandsToAwait: DeferredCommands.Wait = .writers
+        deferredCommandsToAwait: DeferredCommands.ReadWaitPolicy = .writers
     ) {
         self.deferredCommandsToAwait = deferredCommandsToAwait
         self.groupClockMilliseconds = groupClockMilliseconds

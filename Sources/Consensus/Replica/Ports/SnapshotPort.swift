@@ -47,7 +47,7 @@ package struct SnapshotChunkRequest: Hashable, Sendable {
     }
 }
 
-package struct SnapshotOffer: Hashable, Sendable {
+package struct SnapshotDescriptor: Hashable, Sendable {
     package let slot: Slot
     package let byteCount: UInt64
     package let fileHash: UInt64

@@ -7,7 +7,7 @@ package import DecreeShardState
 /// back as these events, in the order of the calls to each of the three.
 package enum StorageEvent: Sendable {
     case ledgerCommitted(SyncReceipt)
-    case ledgerEntriesRead(LedgerReadRequest, LogRows)
+    case ledgerEntriesRead(LedgerReadRequest, LedgerReadResult)
     case entriesApplied(upTo: Slot, [AppliedCommand])
     /// The table has reached one of the slots at which it hashes its rows, so that replicas can compare their tables.
     case periodicTableHashReady(TableHash)
@@ -17,7 +17,7 @@ package enum StorageEvent: Sendable {
     case readsAnswered([Outcome])
     /// The table has dropped this many of its oldest pending reads, so no `readsAnswered` event will cover them.
     case readsDropped(Int)
-    /// The result of `TablePort.readOnView`. The outcome is nil if no read-only view of the table could be opened.
+    /// The result of `TablePort.readOnSeparateThread`. The outcome is nil if no read-only view of the table could be opened.
     case longReadAnswered(Outcome?)
     /// The outcome of a read that was sent through the log, and took so long that it finished on another thread. It comes after the
     /// `entriesApplied` event for its entry.
@@ -52,7 +52,7 @@ package enum StorageEvent: Sendable {
     /// The disk lacks the space for a snapshot. If the snapshot was to be made here, `snapshotReadyToSend` follows with nil. If it comes
     /// from a peer, the transfer waits and this event repeats.
     case noDiskSpaceForSnapshot(DiskShortage)
-    case snapshotReadyToSend(SnapshotOffer?)
+    case snapshotReadyToSend(SnapshotDescriptor?)
     case snapshotChunkRead(SnapshotChunkRequest, SnapshotChunk?)
     /// The snapshot that is being received is stored up to the byte offset `upTo`, where an interrupted transfer would resume. After a
     /// restart it resumes from the last sync, which is at most 4 MiB earlier.

@@ -10,7 +10,7 @@ package final class StorageMailbox: Sendable {
     private struct State {
         var completions: [Completion] = []
         /// The kinds of completion that each shard waits for, indexed by the shard's node-local number.
-        var awaitedByShardOrdinal: [AwaitedCompletions] = []
+        var awaitedByShardOrdinal: [CompletionWakeFilter] = []
         var wakeEventLoop: (@Sendable () -> Void)?
         /// Whether the event loop has been woken, and has not taken the completions yet. It then need not be woken again.
         var isEventLoopNotified = false
@@ -73,7 +73,7 @@ package final class StorageMailbox: Sendable {
 
     /// Sets which kinds of completion wake the event loop for this shard. Returns true if such a completion is already queued: the caller
     /// then has to take it immediately, since no notification is certain to follow.
-    package func setAwaitedCompletions(_ awaited: AwaitedCompletions, ofShard ordinal: Int) -> Bool {
+    package func setAwaitedCompletions(_ awaited: CompletionWakeFilter, ofShard ordinal: Int) -> Bool {
         state.withLock { state in
             while state.awaitedByShardOrdinal.count <= ordinal { state.awaitedByShardOrdinal.append(.all) }
             guard state.awaitedByShardOrdinal[ordinal] != awaited else { return false }
@@ -84,11 +84,11 @@ package final class StorageMailbox: Sendable {
 }
 
 /// The kinds of storage result that a replica needs immediately, and that therefore wake the event loop.
-package struct AwaitedCompletions: Hashable, Sendable {
+package struct CompletionWakeFilter: Hashable, Sendable {
     private let includesLedgerCommits: Bool
     private let includesAppliedEntries: Bool
 
-    package static let all = AwaitedCompletions(includesLedgerCommits: true, includesAppliedEntries: true)
+    package static let all = CompletionWakeFilter(includesLedgerCommits: true, includesAppliedEntries: true)
 
     /// Decides which storage results have to wake the event loop for a replica with this status.
     ///

@@ -19,7 +19,7 @@ package protocol TablePort: InlineTable {
     func dropOldestReads(keeping count: Int)
     /// Runs a query that has failed with `takesLong` in `read`, on another thread and a read-only view of the rows. The event
     /// `longReadAnswered` follows. The caller has to await it before the next call.
-    func readOnView(_ query: Query, at time: ReadTime)
+    func readOnSeparateThread(_ query: Query, at time: ReadTime)
     /// Runs the job on the table's thread, in order with entries and reads. The event `tableJobDone` follows.
     func run(_ job: any TableJob)
     /// Opens a read-only view of the rows that includes all entries given to the table so far. The event `rowsViewOpened` follows.

@@ -56,7 +56,7 @@ package final class BudgetedRows {
         let result: ProcedureResult? =
             switch body {
             case .procedure(let procedure): port.run(procedure, rows: self)
-            case .longTransaction(let long): long.budgetedResult(on: self, logTail.stateMachine)
+            case .longTransaction(let long): long.resultOnTableThread(on: self, logTail.stateMachine)
             }
         if let firstError, !(firstError is NeedsOwnThreadError || firstError is KeysLockedError) { throw firstError }
         // Discard the result of a procedure that was stopped at a limit. It may have got there only because the predicted effects of

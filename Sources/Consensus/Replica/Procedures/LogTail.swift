@@ -46,7 +46,7 @@ final class LogTail {
         let groupClockMilliseconds: UInt64
         let writtenKeys: [HashedKey]
         let lockedKeys: [Key]
-        var isStaged: Bool = false
+        var wasRunInAdvance: Bool = false
         /// Whether running this entry in advance has exceeded a script's budget of Lua steps. A script that needs its keys then has to run
         /// on its own thread.
         var exceedsLuaStepBudget: Bool = false
@@ -84,16 +84,18 @@ final class LogTail {
         self.luaStepBudget = luaStepBudget
     }
 
-    var savedState: SavedState { SavedState(unappliedLog: unappliedLog, stagedChanges: stagedTable.overlay) }
+    var stateForNextJob: SavedState { SavedState(unappliedLog: unappliedLog, stagedChanges: stagedTable.overlay) }
 
     /// The latest time that any of the appended commands carries, in Unix milliseconds.
     var latestGroupClockMilliseconds: UInt64 { unappliedLog.latestGroupClockMilliseconds }
 
     /// Whether the table will execute this command. It skips a duplicate, and a command whose predecessor in the session is not executed.
     func willExecute(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64) -> Bool {
-        guard let kept = stateMachine.sessions.session(id.session)?.kept else { return false }
-        guard id.sequence >= answeredBelow, kept.isUnapplied(id.sequence), !unappliedLog.commandIDs.contains(id) else { return false }
-        return previous < answeredBelow || !kept.isUnapplied(previous)
+        guard let outcomeCache = stateMachine.sessions.session(id.session)?.outcomeCache else { return false }
+        guard id.sequence >= answeredBelow, outcomeCache.isUnapplied(id.sequence), !unappliedLog.commandIDs.contains(id) else {
+            return false
+        }
+        return previous < answeredBelow || !outcomeCache.isUnapplied(previous)
             || unappliedLog.commandIDs.contains(CommandID(session: id.session, sequence: previous))
     }
 
@@ -155,7 +157,7 @@ final class LogTail {
         if unappliedLog.firstEntryIndex - unappliedLog.firstIndexAtLastReset
             > max(Self.entriesBetweenResetsMin, unappliedLog.entries.count)
         {
-            resetStaging()
+            discardStagedResults()
         }
     }
 
@@ -172,12 +174,12 @@ final class LogTail {
         if unappliedLog.entryIndexesByKey.values[position].unstagedIndexes.isEmpty { unappliedLog.entryIndexesByKey.remove(at: position) }
     }
 
-    private func resetStaging() {
+    private func discardStagedResults() {
         stagedTable.discardAllStagedRows()
         unappliedLog.entryIndexesByKey = [:]
         unappliedLog.firstIndexAtLastReset = unappliedLog.firstEntryIndex
         for offset in unappliedLog.entries.indices {
-            unappliedLog.entries[offset].isStaged = false
+            unappliedLog.entries[offset].wasRunInAdvance = false
             for key in unappliedLog.entries[offset].writtenKeys {
                 unappliedLog.entryIndexesByKey[key, default: EntryIndexesOfKey()].unstagedIndexes.append(
                     unappliedLog.firstEntryIndex + offset)
@@ -223,8 +225,8 @@ final class LogTail {
         while let (key, through) = wanted.popLast(), let position = unappliedLog.entryIndexesByKey.index(forKey: key) {
             while let index = unappliedLog.entryIndexesByKey.values[position].unstagedIndexes.first, index <= through {
                 unappliedLog.entryIndexesByKey.values[position].markFirstAsStaged()
-                guard !unappliedLog.entries[index - unappliedLog.firstEntryIndex].isStaged else { continue }
-                unappliedLog.entries[index - unappliedLog.firstEntryIndex].isStaged = true
+                guard !unappliedLog.entries[index - unappliedLog.firstEntryIndex].wasRunInAdvance else { continue }
+                unappliedLog.entries[index - unappliedLog.firstEntryIndex].wasRunInAdvance = true
                 indexes.append(index)
                 for other in unappliedLog.entries[index - unappliedLog.firstEntryIndex].writtenKeys where other != key {
                     wanted.append((other, index))
@@ -245,7 +247,7 @@ final class LogTail {
             }
             for index in indexes.sorted() { try applyToStagedTable(entryAt: index - unappliedLog.firstEntryIndex, &machine) }
         } catch {
-            resetStaging()
+            discardStagedResults()
             throw error
         }
     }
@@ -260,7 +262,7 @@ final class LogTail {
         guard unappliedLog.entries[offset].writtenKeys.allSatisfy({ unappliedLog.entryIndexesByKey[$0]?.unstagedIndexes.count == 1 }) else {
             return
         }
-        unappliedLog.entries[offset].isStaged = true
+        unappliedLog.entries[offset].wasRunInAdvance = true
         for key in unappliedLog.entries[offset].writtenKeys {
             unappliedLog.entryIndexesByKey[key, default: EntryIndexesOfKey()].markFirstAsStaged()
         }

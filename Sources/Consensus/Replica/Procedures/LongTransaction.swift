@@ -17,32 +17,33 @@ struct LongTransaction: Sendable {
     var usesWholeDatabase: Bool { ReadWriteSet(.mutation(command.mutation)).usesWholeDatabase }
 
     /// The log entry with the original transaction, flagged so that no replica refuses it as too long. Release 0.7.0 lacks that flag, and
-    /// expects the rules `.fifth` instead.
+    /// expects the rules `.level5` instead.
     var entryWithoutLengthRefusal: [UInt8] {
         SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,
             isOrdered: command.isOrdered, mutation: command.mutation, answerBytesMax: command.answerBytesMax, workMax: command.workMax,
-            rules: command.rules.hidesExpiredKeys ? .unrefusable : .fifth
+            rules: command.rules.hidesExpiredKeys ? .approvedLongTransaction : .level5
         ).bytes
     }
 
     /// Runs the transaction on a read-only view of the table, and then closes the view. Nil if a read has failed.
     func result(on view: ScriptTableView) -> ProcedureResult? {
         defer { view.close() }
-        return try? result(on: view, keyspace: usesWholeDatabase ? view : nil, view.stateMachine, limit: nil)
+        return try? result(on: view, wholeDatabaseView: usesWholeDatabase ? view : nil, view.stateMachine, limit: nil)
     }
 
     /// Runs the transaction on the table's thread, within the work limit. Nil if it has to run on the slow-script thread instead.
     /// `rows.firstError` may then say why.
-    func budgetedResult(on rows: BudgetedRows, _ machine: StateMachine) -> ProcedureResult? {
+    func resultOnTableThread(on rows: BudgetedRows, _ machine: StateMachine) -> ProcedureResult? {
         guard getsBudgetedAttempt, !usesWholeDatabase, let workMax = command.workMax else { return nil }
-        return try? result(on: rows, keyspace: nil, machine, limit: WorkLimit(Int(workMax)))
+        return try? result(on: rows, wholeDatabaseView: nil, machine, limit: WorkLimit(Int(workMax)))
     }
 
-    private func result(on source: some ProcedureRowSource, keyspace: ScriptTableView?, _ machine: StateMachine, limit: WorkLimit?) throws
+    private func result(on source: some ProcedureRowSource, wholeDatabaseView: ScriptTableView?, _ machine: StateMachine, limit: WorkLimit?)
+        throws
         -> ProcedureResult
     {
-        let rows = try TransactionRows(command.mutation.keys.all, in: source, keyspace: keyspace)
+        let rows = try LongTransactionRows(command.mutation.keys.all, in: source, wholeDatabaseView: wholeDatabaseView)
         let outcome: Outcome =
             try areWatchedKeysUnchanged(in: source)
             ? machine.outcome(of: transaction, under: command, over: rows, limit: limit) : .transaction(nil)
@@ -53,7 +54,7 @@ struct LongTransaction: Sendable {
         let conditions = outcome == .transaction(nil) ? [] : transaction.conditions
         return ProcedureResult(
             transaction: Transaction(conditions: conditions, commands: writes, reply: Procedure.reply(outcome: outcome)),
-            readSet: (rows.namedRows, source.featureLevel))
+            readSet: (rows.rowsOfNamedKeys, source.featureLevel))
     }
 
     private func areWatchedKeysUnchanged(in source: some ProcedureRowSource) throws -> Bool {

@@ -62,8 +62,8 @@ final class ProcedureCall: Sendable {
     /// registers its keys, so it would miss a change before that entry.
     func mayBeAnsweredAsRead(from machine: StateMachine) -> Bool {
         if case .procedure(let procedure) = body, procedure.tracker != nil { return false }
-        guard readHorizon != nil, let kept = machine.sessions.session(id.session)?.kept else { return false }
-        return previousSequenceInSession < firstUnansweredSequence || !kept.isUnapplied(previousSequenceInSession)
+        guard readHorizon != nil, let outcomeCache = machine.sessions.session(id.session)?.outcomeCache else { return false }
+        return previousSequenceInSession < firstUnansweredSequence || !outcomeCache.isUnapplied(previousSequenceInSession)
     }
 
     /// The limit on the answer's size under which the call has run. The call's log entry must use the same limit, since a write can depend

@@ -71,14 +71,14 @@ final class ProcedureJob: TableJob {
     func takeResult() -> Result { result.withLock { $0.take() } ?? Result(logTailState: .empty) }
 
     func run(on rows: any ReadableRows, _ machine: StateMachine) throws {
-        var run = JobExecution(job: self, logTail: LogTail(takeResult().logTailState, over: rows, machine, luaStepBudget: luaStepBudget))
+        var run = ProcedureJobRun(job: self, logTail: LogTail(takeResult().logTailState, over: rows, machine, luaStepBudget: luaStepBudget))
         let done = try run.runProcedures(in: queuedProposals)
         result.withLock { $0 = done }
     }
 }
 
 /// The working state of a `ProcedureJob` while it runs on the table's thread.
-private struct JobExecution {
+private struct ProcedureJobRun {
     typealias ProcedureVerdict = ProcedureJob.ProcedureVerdict
 
     let job: ProcedureJob
@@ -114,7 +114,7 @@ private struct JobExecution {
             }
         }
         return ProcedureJob.Result(
-            logTailState: logTail.savedState, verdictsByProposalNumber: verdicts, lastProcessedProposalNumber: reached)
+            logTailState: logTail.stateForNextJob, verdictsByProposalNumber: verdicts, lastProcessedProposalNumber: reached)
     }
 
     private mutating func skipIfPredecessorSkipped(_ id: CommandID, after previous: UInt64) -> Bool {

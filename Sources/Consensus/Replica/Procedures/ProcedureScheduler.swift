@@ -25,7 +25,7 @@ final class ProcedureScheduler {
         var isDiscarded: Bool { if case .discarded = self { true } else { false } }
 
         /// Moves the stored `LogTail` state out, so that the job can change it without a copy. Returns an empty state if none is stored.
-        mutating func lendToJob() -> LogTail.SavedState {
+        mutating func takeStateForJob() -> LogTail.SavedState {
             guard case .heldByScheduler(let memory) = exchange(&self, with: .lentToJob) else { return .empty }
             return memory
         }
@@ -39,8 +39,8 @@ final class ProcedureScheduler {
     private let replica: Replica
     private let table: any TablePort
     private let luaStepBudget: Int
-    private let slowProcedures: SlowProcedureRunner
-    private let failedAttempts: FailedAttempts
+    private let slowProcedureRunner: SlowProcedureRunner
+    private let failedAttempts: FailedCommandAttempts
 
     private var leaderBallot: Ballot?
     private var logTail: LogTailOwnership = .discarded
@@ -55,11 +55,11 @@ final class ProcedureScheduler {
         self.replica = replica
         self.table = table
         luaStepBudget = replica.limits.procedureInstructionsMax
-        failedAttempts = FailedAttempts(procedureTimeout: procedureTimeout)
-        slowProcedures = SlowProcedureRunner(
+        failedAttempts = FailedCommandAttempts(procedureTimeout: procedureTimeout)
+        slowProcedureRunner = SlowProcedureRunner(
             scriptEngine: scriptEngine, replica: replica, failedAttempts, procedureTimeout: procedureTimeout)
-        slowProcedures.onRunFinished = { [unowned self] in runNextProcedures() }
-        slowProcedures.onProposalsReordered = { [unowned self] in
+        slowProcedureRunner.onRunFinished = { [unowned self] in runNextProcedures() }
+        slowProcedureRunner.onProposalsReordered = { [unowned self] in
             logTail = .discarded
             jobInFlight?.isVoid = true
         }
@@ -79,7 +79,7 @@ final class ProcedureScheduler {
 
     /// Whether the replicas have refused this command as too long, so that the leader has to run it.
     func isLongTransaction(_ id: CommandID) -> Bool {
-        !failedAttempts.longTransactions.isEmpty && failedAttempts.longTransactions[id] != nil
+        !failedAttempts.longTransactionFailures.isEmpty && failedAttempts.longTransactionFailures[id] != nil
     }
 
     /// Queues a transaction that this leader has to run. It first gets the corrections and limits that any other entry gets.
@@ -96,19 +96,19 @@ final class ProcedureScheduler {
     private func enqueue(_ body: ProcedureCall.Body, of command: SessionCommand, _ bytes: [UInt8], from origin: NodeID, previous: UInt64) {
         let call = ProcedureCall(
             body, of: command, from: origin,
-            readHorizon: replica.status.readBallot == nil ? nil : replica.readHorizon.lastPossiblyChosenSlot,
+            readHorizon: replica.status.ballotForReads == nil ? nil : replica.readHorizon.lastPossiblyChosenSlot,
             workUnitsPerLogEntryMax: replica.limits.workUnitsPerLogEntryMax)
         replica.propose(from: origin, session: command.session, sequence: command.sequence, previous: previous, command: bytes, call: call)
     }
 
-    func checkDeadlines() {
+    func checkWaitTimeouts() {
         shouldRetryLockWaiters = true
-        slowProcedures.endOverdueWaits()
+        slowProcedureRunner.endOverdueWaits()
     }
 
     func locksWereReleased() { shouldRetryLockWaiters = true }
 
-    func interruptRunThatBlocksTable() { slowProcedures.interruptRunThatBlocksTable() }
+    func interruptRunThatBlocksTable() { slowProcedureRunner.interruptRunThatBlocksTable() }
 
     func commandWasApplied(_ command: AppliedCommand) {
         guard command.kind == .ordinaryCommand else { return locksWereReleased() }
@@ -143,7 +143,7 @@ final class ProcedureScheduler {
             }
             if replica.proposals.queuedProcedureCount > 0 { startJob() }
         }
-        slowProcedures.startOrResumeRun()
+        slowProcedureRunner.startOrResumeRun()
     }
 
     private func startJob() {
@@ -163,7 +163,8 @@ final class ProcedureScheduler {
             groupClockMilliseconds: time, featureLevel: replica.status.level, firstUnappliedProposalNumber: first,
             refusesWritesForFullDisk: replica.status.refusesWrites, loggedOutcomeBytesMax: replica.limits.loggedOutcomeBytesMax,
             commandsFailedByConflict: failedAttempts.failedCommands)
-        let next = ProcedureJob(proposals, over: logTail.lendToJob(), at: moment, scriptEngine: budgeted, luaStepBudget: luaStepBudget)
+        let next = ProcedureJob(
+            proposals, over: logTail.takeStateForJob(), at: moment, scriptEngine: budgeted, luaStepBudget: luaStepBudget)
         jobInFlight = (next, false)
         table.run(next)
     }
@@ -182,7 +183,7 @@ final class ProcedureScheduler {
                 isForecastWrong = true
                 return resolution
             case .needsOwnThread: return .mustWait(.awaitsSlowScriptThread)
-            case .awaitsLockedKeys(let keys): return .mustWait(.awaitsKeyUnlock, met: keys)
+            case .awaitsLockedKeys(let keys): return .mustWait(.awaitsKeyUnlock, usedKeys: keys)
             }
         }
         if isForecastWrong { logTail = .discarded }
@@ -197,7 +198,7 @@ final class ProcedureScheduler {
                 call.makeLogCommand(answering: Procedure.reply(error: replica.errorText(of: refusal)), at: replica.status.level).bytes)
         }
         return replica.proposals.waitQueue.keysConflictingWithRunningScript(of: entry).map {
-            .mustWait(.blocked(.scriptUsingSameKeys), met: $0)
+            .mustWait(.blocked(.scriptUsingSameKeys), usedKeys: $0)
         }
     }
 }

@@ -19,7 +19,7 @@ package final class ScriptTableView: Sendable {
     }
 
     /// What the run has read so far, and so what its result depends on.
-    struct Usage {
+    struct ReadDependencies {
         /// The keys that the leader had reserved for the run, and all further keys that the run has used.
         var keys: ReadWriteSet
         var preconditions: Preconditions
@@ -39,7 +39,7 @@ package final class ScriptTableView: Sendable {
     private let hasLockedOrMovedKeys: Bool
     private let unappliedRows: [Key: FoundRow?]
     /// `rows` is nil once the view is closed.
-    private let state: Mutex<(rows: (any RowsView)?, usage: Usage)>
+    private let state: Mutex<(rows: (any RowsView)?, usage: ReadDependencies)>
 
     /// The rows in `unappliedRows` take precedence over those in `rows`. A nil row is a deleted key.
     package init(
@@ -52,10 +52,10 @@ package final class ScriptTableView: Sendable {
         stateMachine = machine
         hasLockedOrMovedKeys = !machine.areAllKeysFree
         self.unappliedRows = unappliedRows
-        state = Mutex((rows, Usage(keys: claimedKeys, preconditions: Preconditions(time: time))))
+        state = Mutex((rows, ReadDependencies(keys: claimedKeys, preconditions: Preconditions(time: time))))
     }
 
-    var usage: Usage { state.withLock { $0.usage } }
+    var usage: ReadDependencies { state.withLock { $0.usage } }
 
     /// The view's `unappliedRows` as preconditions for a log entry. They hold only if those writes have taken effect. Sorted by key, so
     /// that simulations are deterministic.
@@ -111,7 +111,7 @@ package final class ScriptTableView: Sendable {
     }
 
     /// Gives `body` access to all rows, without recording which ones it reads. Use it only for a run whose writes are not logged.
-    func readKeyspace<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
+    func withAllRows<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
         try withOpenView { rows, usage in
             if usage.preconditions.keySet == nil { try claimAllKeys(of: rows, &usage) }
             return try rows.withRows(body)
@@ -121,19 +121,19 @@ package final class ScriptTableView: Sendable {
     /// Ends the view's read transaction. Further reads throw.
     package func close() { state.withLock { $0.rows = nil } }
 
-    private func claimKey(_ key: Key, _ usage: inout Usage) throws(Failure) {
+    private func claimKey(_ key: Key, _ usage: inout ReadDependencies) throws(Failure) {
         if !usage.keys.writes(key) {
             usage.keys.write(key)
             usage.includesUnclaimedKeys = true
         }
         guard hasLockedOrMovedKeys else { return }
         guard stateMachine.transfers.serves(key) else { throw .keyMovedToOtherShard(key) }
-        guard stateMachine.deferred.use(key) else { return }
+        guard stateMachine.deferred.isUsing(key) else { return }
         throw stateMachine.deferred.parts.hasStalledLock(ReadWriteSet([key], isExclusive: true))
             ? .lockedByUndecidedTransaction : .keyLocked
     }
 
-    private func claimAllKeys(of rows: any RowsView, _ usage: inout Usage) throws {
+    private func claimAllKeys(of rows: any RowsView, _ usage: inout ReadDependencies) throws {
         if !usage.keys.usesWholeDatabase { usage.includesUnclaimedKeys = true }
         if !unappliedRows.isEmpty { usage.includesUnappliedWrites = true }
         usage.keys = .allKeys(isExclusive: true)
@@ -141,7 +141,7 @@ package final class ScriptTableView: Sendable {
         usage.preconditions.keySet = Preconditions.digest(of: try rows.answer(.keySet, stateMachine))
     }
 
-    private func withOpenView<Value: Sendable>(_ body: (any RowsView, inout Usage) throws -> Value) throws -> Value {
+    private func withOpenView<Value: Sendable>(_ body: (any RowsView, inout ReadDependencies) throws -> Value) throws -> Value {
         try state.withLock { state in
             do {
                 guard let rows = state.rows else { throw Failure.closed }

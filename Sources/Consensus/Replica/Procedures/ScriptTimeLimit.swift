@@ -7,7 +7,7 @@ import Synchronization
 /// both it and the event loop read the limit.
 package final class ScriptTimeLimit: Sendable {
     private struct State {
-        var growthMax: TimeSpan
+        var extraTimeMax: TimeSpan
         var keyReadCount = 0
         var keyHitCount: UInt64 = 0
         var elementReadCount: UInt64 = 0
@@ -21,26 +21,26 @@ package final class ScriptTimeLimit: Sendable {
     /// What reading one key or element adds to the limit. It is several times what such a read takes on a busy machine.
     private static let extraTimePerRow = TimeSpan(nanoseconds: 250_000)
 
-    private let initial: TimeSpan
+    private let baseLimit: TimeSpan
     /// A script that reads more keys than this loses its extra time. To apply the script's log entry, the table checks each of those keys
     /// for changes, and serves nobody else meanwhile. That takes about 4 µs for a key, and has to end well within a request timeout.
     private let keyReadsMax: Int64
     private let state: Mutex<State>
 
-    package init(initial: TimeSpan, growthMax: TimeSpan) {
-        self.initial = initial
-        keyReadsMax = min(250_000, initial.nanoseconds / 10_000)
-        state = Mutex(State(growthMax: growthMax))
+    package init(baseLimit: TimeSpan, extraTimeMax: TimeSpan) {
+        self.baseLimit = baseLimit
+        keyReadsMax = min(250_000, baseLimit.nanoseconds / 10_000)
+        state = Mutex(State(extraTimeMax: extraTimeMax))
     }
 
-    package var current: TimeSpan { initial + growth }
-    var growth: TimeSpan { state.withLock { min(Self.extraTimePerRow * $0.storedRowCount, $0.growthMax) } }
+    package var current: TimeSpan { baseLimit + extraTime }
+    var extraTime: TimeSpan { state.withLock { min(Self.extraTimePerRow * $0.storedRowCount, $0.extraTimeMax) } }
 
     /// Counts one key that the script has read. `row` is nil if the key does not exist.
     package func recordKeyRead(_ row: FoundRow?) {
         state.withLock { state in
             state.keyReadCount += 1
-            if state.keyReadCount > keyReadsMax { state.growthMax = .zero }
+            if state.keyReadCount > keyReadsMax { state.extraTimeMax = .zero }
             if row != nil { state.keyHitCount += 1 }
             if case .collection(let collection)? = row?.content { state.totalCollectionCardinality &+= collection.count }
         }
@@ -48,5 +48,5 @@ package final class ScriptTimeLimit: Sendable {
 
     func recordElementReads(count: Int) { state.withLock { $0.elementReadCount += UInt64(count) } }
 
-    func resetToInitial() { state.withLock { $0.growthMax = .zero } }
+    func resetToInitial() { state.withLock { $0.extraTimeMax = .zero } }
 }

@@ -54,7 +54,7 @@ final class SlowProcedureRunner {
 
     private let scriptEngine: any ProcedurePort
     private let replica: Replica
-    private let failedAttempts: FailedAttempts
+    private let failedAttempts: FailedCommandAttempts
     private let procedureTimeout: TimeSpan
     /// The run that occupies the script thread. It stays set until the thread is free, even if the script has been answered already.
     private var currentRun: Run?
@@ -67,7 +67,7 @@ final class SlowProcedureRunner {
     /// assumed for those scripts is then wrong.
     var onProposalsReordered: () -> Void = {}
 
-    init(scriptEngine: any ProcedurePort, replica: Replica, _ failedAttempts: FailedAttempts, procedureTimeout: TimeSpan) {
+    init(scriptEngine: any ProcedurePort, replica: Replica, _ failedAttempts: FailedCommandAttempts, procedureTimeout: TimeSpan) {
         self.scriptEngine = scriptEngine
         self.replica = replica
         self.failedAttempts = failedAttempts
@@ -136,10 +136,10 @@ final class SlowProcedureRunner {
     private func makeTimeLimit(for call: ProcedureCall, claiming keys: ReadWriteSet) -> ScriptTimeLimit {
         // A transaction can't loop forever, so it gets a more generous time limit than a script.
         if case .longTransaction = call.body, !keys.usesWholeDatabase {
-            return ScriptTimeLimit(initial: procedureTimeout * 4, growthMax: .zero)
+            return ScriptTimeLimit(baseLimit: procedureTimeout * 4, extraTimeMax: .zero)
         }
         // A run that uses the whole database holds up all writes of the shard, so its time limit must not grow.
-        return ScriptTimeLimit(initial: procedureTimeout / 2, growthMax: keys.usesWholeDatabase ? .zero : procedureTimeout / 2 * 7)
+        return ScriptTimeLimit(baseLimit: procedureTimeout / 2, extraTimeMax: keys.usesWholeDatabase ? .zero : procedureTimeout / 2 * 7)
     }
 
     // MARK: Starting a run
@@ -155,7 +155,7 @@ final class SlowProcedureRunner {
         keys.formUnion(call.keysClaimedInFirstRun)
         let limit = makeTimeLimit(for: call, claiming: keys)
         waitQueue.startScript(waiter, claiming: keys, isExclusive: claim.isExclusive, timeLimit: limit)
-        let writer = replica.proposals.newestProposal(toAwaitBy: call, claiming: keys)
+        let writer = replica.proposals.newestBlockingProposal(toAwaitBy: call, claiming: keys)
         currentRun = Run(waiter, call, limit, after: writer, at: replica.timing.now)
         currentRun?.scriptKillCallsAtStart = scriptEngine.scriptKillCallCount
     }
@@ -209,7 +209,7 @@ final class SlowProcedureRunner {
         if let result, usage.failure == nil, !result.wasInterrupted { return proposeEffects(of: result, run, usage) }
         let onlyTime = Preconditions(time: view.time)
         if case .procedure = run.call.body, run.scriptKillCallsAtStart != scriptEngine.scriptKillCallCount {
-            answerWithError(run.waiter, Procedure.killedText)
+            answerWithError(run.waiter, Procedure.scriptKilledError)
         } else if let result, usage.failure == nil {
             // If the interrupted script has read an earlier script's unapplied writes, make its error reply conditional on the rows that it
             // has read. Those writes may yet fail, and the error would then come from a state that never existed.
@@ -221,7 +221,7 @@ final class SlowProcedureRunner {
         releaseScriptThread()
     }
 
-    private func retryOrFail(_ run: Run, _ usage: ScriptTableView.Usage) {
+    private func retryOrFail(_ run: Run, _ usage: ScriptTableView.ReadDependencies) {
         switch usage.failure {
         case .keyLocked?:
             let claim = failedAttempts.claim(of: run.call.id).widened(by: usage)
@@ -238,7 +238,7 @@ final class SlowProcedureRunner {
         }
     }
 
-    private func proposeEffects(of result: ProcedureResult, _ run: Run, _ usage: ScriptTableView.Usage) {
+    private func proposeEffects(of result: ProcedureResult, _ run: Run, _ usage: ScriptTableView.ReadDependencies) {
         lastProgressAt = replica.timing.now
         let effects = result.writesAndReply
         if case .longTransaction(let long) = run.call.body,

@@ -118,7 +118,7 @@ final class StagedTable: Rows {
     // none, and a flush is never run in advance.
     func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: Key)] { [] }
     var count: UInt64 { appliedRows.count }
-    var others: OtherDatabaseKeyCounts { appliedRows.others }
+    var otherDatabaseCounts: OtherDatabaseKeyCounts { appliedRows.otherDatabaseCounts }
     var largestID: UInt64 { appliedRows.largestID }
 
     // MARK: Writing to the overlay
@@ -158,11 +158,11 @@ final class StagedTable: Rows {
     func remove(_ key: Key) throws -> Bool {
         let existed = try state(of: key) != nil
         discardStagedRow(HashedKey(key))
-        release(key)
+        removeKeepingElements(key)
         return existed
     }
 
-    func release(_ key: Key) { overlay.rows[HashedKey(key)] = .some(nil) }
+    func removeKeepingElements(_ key: Key) { overlay.rows[HashedKey(key)] = .some(nil) }
 
     func putElement(_ value: Bytes, at subkey: Bytes, of collection: UInt64) throws {
         try chargeLuaSteps(Self.elementCostInLuaSteps)
@@ -181,5 +181,5 @@ final class StagedTable: Rows {
     func advance(to time: UInt64) {}
     func clearTime() {}
     func removeAll() {}
-    func hide(_ flushed: FlushedRows) {}
+    func hideFlushedRows(_ flushed: FlushedRows) {}
 }

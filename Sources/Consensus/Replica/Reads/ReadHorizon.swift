@@ -23,10 +23,12 @@ struct ReadHorizon: Sendable {
     /// Brings the horizon up to date with `status`. The replica calls this after each Paxos input, so that a new read never misses a slot
     /// that may be chosen. An earlier copy of this value stays valid for the reads that had arrived when it was made.
     mutating func update(_ status: GroupStatus, entriesAfter: (Slot) -> [SlottedEntry]) {
-        guard status.horizon > status.chosenUpTo, status.readBallot != nil else { return self = ReadHorizon(chosenUpTo: status.chosenUpTo) }
-        if leaderBallot != status.readBallot {
+        guard status.horizon > status.chosenUpTo, status.ballotForReads != nil else {
+            return self = ReadHorizon(chosenUpTo: status.chosenUpTo)
+        }
+        if leaderBallot != status.ballotForReads {
             self = ReadHorizon(chosenUpTo: status.chosenUpTo)
-            leaderBallot = status.readBallot
+            leaderBallot = status.ballotForReads
             possiblyChosenWrites = PossiblyChosenWrites()
         }
         guard status.horizon > lastPossiblyChosenSlot || status.chosenUpTo > chosenUpTo else { return }

@@ -48,7 +48,7 @@ final class ReadPipeline {
 
     /// The next read that may go to the table, if any. The table serves all connections from one queue, so each connection may have only a
     /// limited number of reads there.
-    var nextToStart: Read? {
+    var nextReadToStart: Read? {
         guard !isPaused, startedReadCount < reads.count, startedReadCount < windowSize else { return nil }
         let next = reads[startedReadCount]
         guard startedReadCount >= Self.expensiveReadsInFlightMax else { return next }
@@ -57,7 +57,7 @@ final class ReadPipeline {
 
     func append(_ read: Read) { reads.append(read) }
 
-    func startNext() -> StartedRead {
+    func startNextRead() -> StartedRead {
         invariant(startedReadCount < reads.count, "only a read that waits can start")
         defer { startedReadCount += 1 }
         return StartedRead(

@@ -77,7 +77,7 @@ struct ReadQueue {
 
     // MARK: Waiting for log slots to reach the table
 
-    mutating func awaitSlot(of read: Read, in pipeline: ReadPipeline) {
+    mutating func queueUntilSlotIsReady(of read: Read, in pipeline: ReadPipeline) {
         let before = pipelinesAwaitingSlot.lastIndex { $0.requiredSlot <= read.slotToAwait }
         pipelinesAwaitingSlot.insert((read.slotToAwait, read.ballotAtArrival, pipeline), at: before.map { $0 + 1 } ?? 0)
     }

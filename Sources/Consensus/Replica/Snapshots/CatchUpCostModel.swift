@@ -10,7 +10,7 @@ package struct CatchUpCostModel: Hashable {
     private var sampledEntryCount: UInt64 = 0
     private var sampledEntryBytes: UInt64 = 0
     /// The newest snapshot that has been made. Nil if there is none yet, or if the last attempt to make one failed.
-    private var newestSnapshot: SnapshotOffer?
+    private var newestSnapshot: SnapshotDescriptor?
 
     package init() {}
 
@@ -24,7 +24,7 @@ package struct CatchUpCostModel: Hashable {
     }
 
     /// Records the newest snapshot. `offer` is nil if none could be made, and peers then get the log.
-    package mutating func recordSnapshot(_ offer: SnapshotOffer?) { newestSnapshot = offer }
+    package mutating func recordSnapshot(_ offer: SnapshotDescriptor?) { newestSnapshot = offer }
 
     package enum Method: Hashable {
         case sendLog

@@ -25,16 +25,16 @@ package struct SnapshotComparison: Hashable {
         case decided(Verdict)
     }
 
-    package let comparedSnapshot: SnapshotOffer
+    package let comparedSnapshot: SnapshotDescriptor
     private let localSnapshotHash: TableHash
-    private let begunAt: Instant
+    private let startedAt: Instant
     private var hashesRequestedAt: Instant?
     private var tally = HashTally()
 
-    package init(_ offer: SnapshotOffer, localSnapshotHash: TableHash, of node: NodeID, at now: Instant) {
+    package init(_ offer: SnapshotDescriptor, localSnapshotHash: TableHash, of node: NodeID, at now: Instant) {
         self.comparedSnapshot = offer
         self.localSnapshotHash = localSnapshotHash
-        begunAt = now
+        startedAt = now
         _ = tally.add(localSnapshotHash, from: node)
     }
 
@@ -42,7 +42,7 @@ package struct SnapshotComparison: Hashable {
     var disputeReport: TableDispute { TableDispute(slot: localSnapshotHash.slot, tally, isOfRows: true) }
 
     package var deadline: Instant {
-        min(begunAt + Self.answerTimeout, hashesRequestedAt.map { $0 + Self.hashRequestRetryInterval } ?? begunAt)
+        min(startedAt + Self.answerTimeout, hashesRequestedAt.map { $0 + Self.hashRequestRetryInterval } ?? startedAt)
     }
 
     package mutating func add(_ hash: TableHash, from node: NodeID) {
@@ -55,7 +55,7 @@ package struct SnapshotComparison: Hashable {
             return .decided(agreed == localSnapshotHash.value ? .confirmedByQuorum : .contradictedByQuorum)
         }
         let silent = electorate.voters.filter { node in !tally.votes.contains { $0.node == node } }
-        guard !silent.isEmpty, now < begunAt + Self.answerTimeout else {
+        guard !silent.isEmpty, now < startedAt + Self.answerTimeout else {
             return .decided(tally.hasDifferingHashes ? .contradictedWithoutQuorum : .unverified)
         }
         guard hashesRequestedAt.map({ now >= $0 + Self.hashRequestRetryInterval }) ?? true else { return nil }

@@ -3,7 +3,7 @@ import DecreeShardState
 import DequeModule
 
 /// Drives everything that one replica does with snapshots, which let a replica catch up when the log that it lacks is compacted. It fetches
-/// one in chunks (`SnapshotFetch`), serves its own to peers (`SnapshotServing`), and makes and reads them for backups. A `SnapshotOffer`
+/// one in chunks (`SnapshotFetch`), serves its own to peers (`SnapshotSender`), and makes and reads them for backups. A `SnapshotDescriptor`
 /// describes a snapshot that storage has ready. It is passed on only after its rows have been compared with the other replicas'
 /// (`SnapshotComparison`). Confined to its shard's thread.
 final class SnapshotExchange {
@@ -17,13 +17,13 @@ final class SnapshotExchange {
     private let snapshotStorage: any SnapshotPort
     private let messageTransport: ServiceMessageRouter
     private var fetch: SnapshotFetch
-    private var serving = SnapshotServing()
+    private var snapshotServing = SnapshotSender()
     /// Who has asked for each snapshot that storage is preparing, in the order in which storage answers.
     private var snapshotRequesters: Deque<SnapshotRequester> = []
     private var localChunkReadsByToken: [UInt64: (SnapshotChunk?) -> Void] = [:]
     private var lastLocalReadToken: UInt64 = 1 << 63
     /// The newest snapshot that storage has reported as ready, whether it was newly made or existed already.
-    private(set) var newestSnapshot: SnapshotOffer?
+    private(set) var newestSnapshot: SnapshotDescriptor?
     private var isLeader = false
     /// Snapshots that are withheld until their rows have been compared with the other replicas' rows.
     private var comparisons: [(comparison: SnapshotComparison, recipient: SnapshotRequester)] = []
@@ -43,7 +43,7 @@ final class SnapshotExchange {
     private enum SnapshotRequester {
         case peers
         case catchUpCostEstimate
-        case localCaller((SnapshotOffer?) -> Void)
+        case localCaller((SnapshotDescriptor?) -> Void)
     }
 
     init(_ replica: Replica, peers: [NodeID], snapshotStorage: any SnapshotPort, messageTransport: ServiceMessageRouter) {
@@ -56,7 +56,7 @@ final class SnapshotExchange {
 
     private var timing: any TimingPort { replica.timing }
     /// The replicas whose table hashes are used to verify a snapshot.
-    private var hashVoters: VoterSet? { replica.votersWithTables }
+    private var hashComparisonVoters: VoterSet? { replica.votersWithTables }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var fetchProgress: SnapshotFetch.Progress? { fetch.progress }
@@ -64,10 +64,10 @@ final class SnapshotExchange {
         lastDiskShortage.flatMap { timing.now < $0.at + Self.recentProblemWindow ? $0.shortage : nil }
     }
     var pendingRequestCount: Int {
-        serving.pendingRequestCount + snapshotRequesters.count + comparisons.count + localChunkReadsByToken.count
+        snapshotServing.pendingRequestCount + snapshotRequesters.count + comparisons.count + localChunkReadsByToken.count
     }
     /// The slots from which peers will need the log after their snapshots. Compaction has to keep the entries from each of them on.
-    var retainedLogStarts: [Slot] { serving.retainedLogStarts(at: timing.now) }
+    var retainedLogStarts: [Slot] { snapshotServing.retainedLogStarts(at: timing.now) }
 
     func setIsLeader(_ isLeader: Bool) { self.isLeader = isLeader }
 
@@ -88,7 +88,7 @@ final class SnapshotExchange {
     /// in the file format of level 7.
     private var levelNeededForSnapshots: FeatureLevel { min(replica.group.settings.supportedLevel, max(.floor, replica.status.level)) }
 
-    func startFetch(_ need: SnapshotNeed) { perform(fetch.start(need, others: peers, leader: replica.status.leader, at: timing.now)) }
+    func startFetch(_ need: RequiredSnapshot) { perform(fetch.start(need, others: peers, leader: replica.status.leader, at: timing.now)) }
 
     func endFetch() { fetch.end() }
 
@@ -97,7 +97,7 @@ final class SnapshotExchange {
     func received(_ message: ServiceMessage, from node: NodeID) {
         switch message {
         case .snapshotWanted(let request) where request.isFromWitness:
-            let start = replica.group.logStart(
+            let start = replica.group.witnessLogStart(
                 for: node, atLeast: Slot(request.atLeast), isLogFull: peersBehindTruncatedLog.remove(node) != nil)
             messageTransport.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: node)
         case .snapshotWanted(let request) where request.supportedLevel < levelNeededForSnapshots.rawValue:
@@ -105,7 +105,7 @@ final class SnapshotExchange {
             messageTransport.send(.snapshotUnavailable, to: node)
             if peersWithOutdatedRelease.insert(node).inserted { onProblem(.releaseTooOldForSnapshot(node)) }
         case .snapshotWanted(let request):
-            perform(serving.handleRequest(request, by: node, isLeader: isLeader, at: timing.now))
+            perform(snapshotServing.handleRequest(request, by: node, isLeader: isLeader, at: timing.now))
         case .snapshotChunk(let chunk): perform(fetch.received(chunk, from: node, at: timing.now))
         case .snapshotUnavailable: perform(fetch.peerHasNoSnapshot(from: node, at: timing.now))
         case .snapshotInProgress: fetch.peerIsMakingSnapshot(node, at: timing.now)
@@ -123,15 +123,15 @@ final class SnapshotExchange {
         case .snapshotSlotDetermined(let slot):
             // Ask the replicas now for their tables' hashes at this slot, since they keep hashes only for recent slots. A replica retains a
             // hash once it was asked for it, so the comparison can still get it, however long the snapshot takes to make.
-            for node in hashVoters?.voters ?? [] { messageTransport.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
-        case .snapshotMakingProgressed: perform(serving.snapshotMakingProgressed())
+            for node in hashComparisonVoters?.voters ?? [] { messageTransport.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
+        case .snapshotMakingProgressed: perform(snapshotServing.snapshotMakingProgressed())
         case .noDiskSpaceForSnapshot(let lacking):
             if recentDiskShortage == nil { onProblem(.noDiskSpaceForSnapshot(lacking)) }
             lastDiskShortage = (lacking, timing.now)
         case .snapshotReadyToSend(let offer): snapshotBecameReady(offer)
         case .snapshotChunkRead(let request, let chunk):
             if let completion = localChunkReadsByToken.removeValue(forKey: request.requestID) { return completion(chunk) }
-            if let actions = serving.chunkWasRead(request, chunk, isLeader: isLeader) { perform(actions) }
+            if let actions = snapshotServing.chunkWasRead(request, chunk, isLeader: isLeader) { perform(actions) }
         case .snapshotBytesStored(let slot, let upTo):
             lastDiskShortage = nil
             perform(fetch.chunksStored(slot: slot, upTo: upTo, at: timing.now))
@@ -142,17 +142,19 @@ final class SnapshotExchange {
         }
     }
 
-    private func snapshotBecameReady(_ offer: SnapshotOffer?) {
+    private func snapshotBecameReady(_ offer: SnapshotDescriptor?) {
         if let offer { (newestSnapshot, lastDiskShortage) = (offer, nil) }
         guard let recipient = snapshotRequesters.popFirst() else { return }
-        guard let offer, let rows = offer.rowsHashAwaitingQuorum, hashVoters != nil else { return deliverSnapshot(offer, to: recipient) }
+        guard let offer, let rows = offer.rowsHashAwaitingQuorum, hashComparisonVoters != nil else {
+            return deliverSnapshot(offer, to: recipient)
+        }
         comparisons.append((SnapshotComparison(offer, localSnapshotHash: rows, of: replica.group.identity.node, at: timing.now), recipient))
         advanceComparisons()
     }
 
-    private func deliverSnapshot(_ offer: SnapshotOffer?, to recipient: SnapshotRequester) {
+    private func deliverSnapshot(_ offer: SnapshotDescriptor?, to recipient: SnapshotRequester) {
         switch recipient {
-        case .peers: perform(serving.snapshotBecameReady(offer, isLeader: isLeader))
+        case .peers: perform(snapshotServing.snapshotBecameReady(offer, isLeader: isLeader))
         case .localCaller(let completion): completion(offer)
         case .catchUpCostEstimate: break
         }
@@ -166,8 +168,8 @@ final class SnapshotExchange {
 
     private func advanceComparisons() {
         guard !comparisons.isEmpty else { return }
-        let electorate = self.hashVoters
-        var decided: [(SnapshotOffer, SnapshotComparison.Verdict, SnapshotRequester)] = []
+        let electorate = self.hashComparisonVoters
+        var decided: [(SnapshotDescriptor, SnapshotComparison.Verdict, SnapshotRequester)] = []
         for index in comparisons.indices.reversed() {
             // `electorate` is nil if a member has joined meanwhile whose release reports no hashes. The snapshot then stays unverified.
             switch electorate.map({ comparisons[index].comparison.nextAction($0, at: timing.now) }) ?? .decided(.unverified) {
@@ -187,7 +189,7 @@ final class SnapshotExchange {
         timing.scheduleEndOfIteration()
     }
 
-    private func applyVerdict(_ offer: SnapshotOffer, _ verdict: SnapshotComparison.Verdict, _ recipient: SnapshotRequester) {
+    private func applyVerdict(_ offer: SnapshotDescriptor, _ verdict: SnapshotComparison.Verdict, _ recipient: SnapshotRequester) {
         switch verdict {
         case .confirmedByQuorum: snapshotStorage.recordVerificationResult(offer.slot, .confirmedByQuorum)
         case .unverified: break
@@ -204,7 +206,7 @@ final class SnapshotExchange {
     // MARK: Snapshots for backups, and for estimating the cost of a catch-up
 
     /// Starts to make a snapshot of the table as it is now. Returns false, and does nothing, if too many requests are pending.
-    func tryStartMakingSnapshot(completion: @escaping (SnapshotOffer?) -> Void) -> Bool {
+    func tryStartMakingSnapshot(completion: @escaping (SnapshotDescriptor?) -> Void) -> Bool {
         guard snapshotRequesters.count < Self.pendingBackupRequestsMax else { return false }
         snapshotRequesters.append(.localCaller(completion))
         snapshotStorage.findOrMakeSnapshot(atLeast: .none, mustBeNew: true)
@@ -244,7 +246,7 @@ final class SnapshotExchange {
         if !actions.isEmpty { timing.scheduleEndOfIteration() }
     }
 
-    private func perform(_ actions: [SnapshotServing.Action]) {
+    private func perform(_ actions: [SnapshotSender.Action]) {
         for action in actions {
             switch action {
             case .prepareSnapshot(let atLeast):
@@ -258,7 +260,7 @@ final class SnapshotExchange {
 }
 
 extension SnapshotChunk {
-    fileprivate init(_ start: LogStart) {
+    fileprivate init(_ start: WitnessLogStart) {
         let bytes = start.bytes
         var hash = ChecksumStream()
         hash.add(bytes)

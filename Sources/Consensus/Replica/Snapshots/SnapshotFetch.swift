@@ -39,12 +39,12 @@ package struct SnapshotFetch: Hashable {
         static let none = Progress(sourceNode: nil, snapshotSlot: .none, storedBytes: 0, totalBytes: 0)
     }
 
-    package private(set) var requiredSnapshot: SnapshotNeed?
+    package private(set) var requiredSnapshot: RequiredSnapshot?
     /// The feature level that this program supports. Requests name it, since a peer with a newer program may have files that this one can't
     /// read.
     private let supportedFeatureLevel: UInt16
     /// Whether this replica is a witness, which stores no keys. Instead of a table it asks only for the slot and the configuration from
-    /// which its log starts (`LogStart`). That comes as a snapshot of one chunk.
+    /// which its log starts (`WitnessLogStart`). That comes as a snapshot of one chunk.
     private let isWitness: Bool
     /// Every other node, in the order in which they are asked.
     private var peers: [NodeID] = []
@@ -76,7 +76,7 @@ package struct SnapshotFetch: Hashable {
         var consecutivePeerFailures = 0
         var lastProgressAt: Instant
         var chunkGapTimeout = SnapshotFetch.initialChunkGapTimeout
-        var window: TransferWindow
+        var window: SnapshotChunkWindow
 
         func matches(_ chunk: SnapshotChunk) -> Bool {
             snapshotSlot == chunk.slot && totalBytes == chunk.byteCount && snapshotHash == chunk.hash
@@ -120,7 +120,7 @@ package struct SnapshotFetch: Hashable {
 
     /// Starts to fetch a snapshot that meets `need`, unless one is already arriving or being installed. `others` are all nodes but this
     /// one. The leader is the busiest, so it is asked last, except by a witness.
-    package mutating func start(_ need: SnapshotNeed, others: [NodeID], leader: NodeID?, at now: Instant) -> [Action] {
+    package mutating func start(_ need: RequiredSnapshot, others: [NodeID], leader: NodeID?, at now: Instant) -> [Action] {
         self.requiredSnapshot = need
         peers = others.sorted { peerSortKey($0, need, leader) < peerSortKey($1, need, leader) }
         failedRequestCount = 0
@@ -148,7 +148,7 @@ package struct SnapshotFetch: Hashable {
             failedRequestCount = 0
             var transfer = Transfer(
                 snapshotSlot: chunk.slot, totalBytes: chunk.byteCount, snapshotHash: chunk.hash, lastProgressAt: now,
-                window: TransferWindow(at: now))
+                window: SnapshotChunkWindow(at: now))
             transfer.requestedUpToOffset = SnapshotFetch.endOffset(of: chunk)
             return acceptChunk(chunk, &transfer, now)
         case .idle, .installing: return []
@@ -280,7 +280,7 @@ package struct SnapshotFetch: Hashable {
         return rounds == Self.failedRoundsBeforeTableRepair ? [.reportNoPeerHasSnapshot] : []
     }
 
-    private func peerSortKey(_ node: NodeID, _ need: SnapshotNeed, _ leader: NodeID?) -> (Int, UInt16) {
+    private func peerSortKey(_ node: NodeID, _ need: RequiredSnapshot, _ leader: NodeID?) -> (Int, UInt16) {
         // A witness asks the leader first. The leader knows best how far back the witness's log has to reach, so that lagging replicas can
         // catch up from it.
         if isWitness, node == leader { return (-1, 0) }

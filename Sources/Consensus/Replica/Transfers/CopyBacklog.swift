@@ -90,7 +90,7 @@ struct CopyBacklog {
         if !scannedKeysToCopy.isEmpty { return takeScannedKeys(sizes) }
         if case .scanning(let id) = firstPassState { return .read(.scanKeyNames(after: id)) }
         if largeCollections.seekUncopiedOriginalElements() {
-            return continueCopy(of: largeCollections.nextRangesOfOriginalElements(elementCount: sizes.elementsPerStep.itemsPerBatch))
+            return stepCopyingRanges(of: largeCollections.nextRangesOfOriginalElements(elementCount: sizes.elementsPerStep.itemsPerBatch))
         }
         if case .scanEnded(let changedKeyCount) = firstPassState, changedKeyCount > 0 { return takeChangedKeys(sizes) }
         firstPassState = .complete
@@ -98,7 +98,7 @@ struct CopyBacklog {
         // commands on the moving keys wait.
         if isStalled { return .handOverKeys }
         if let growing = largeCollections.nextRangeOfAddedElements(elementCount: sizes.elementsPerStep.itemsPerBatch) {
-            return continueCopy(of: [growing])
+            return stepCopyingRanges(of: [growing])
         }
         if largeCollections.elementsToRecopyCount > sizes.elementsPerStep.itemsPerBatch { return takeChangedElements(sizes) }
         if changedKeys.count > (wereChangedKeysDrained ? sizes.keysPerStep.itemsPerBatch : 0) { return takeChangedKeys(sizes) }
@@ -122,7 +122,7 @@ struct CopyBacklog {
         return .read(.rowsOfKeys(keys))
     }
 
-    private mutating func continueCopy(of parts: [LargeCollectionCopies.ElementRangeToCopy]) -> Step {
+    private mutating func stepCopyingRanges(of parts: [LargeCollectionCopies.ElementRangeToCopy]) -> Step {
         wereChangedKeysDrained = false
         return .read(.collectionRanges(parts))
     }

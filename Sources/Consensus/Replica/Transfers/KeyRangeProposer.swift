@@ -22,7 +22,7 @@ final class KeyRangeProposer {
     /// Whether the cluster's map records this node's current data directory. If not, the shard's keys may be in another directory that is
     /// not mounted yet.
     private var isDirectoryClaimed: Bool = false
-    private var movedKeysInquiry: MovedKeysInquiry?
+    private var movedKeysInquiry: MovedKeysLookup?
     private var leaderBallot: Ballot?
     private var ballotChangedAt: Instant = .zero
     /// Whether the log has recorded the shard's current key range. Once true, that does not change while this process runs.
@@ -73,7 +73,7 @@ final class KeyRangeProposer {
     func tick() {
         guard !isCurrentRangeInLog else { return }
         // A follower with a read lease runs read-only scripts, so it too has to find out whether the log has a key range.
-        let readLeaseBallot = limitsScriptsToPreMergeRange ? replica.status.readBallot : nil
+        let readLeaseBallot = limitsScriptsToPreMergeRange ? replica.status.ballotForReads : nil
         let current = replica.status.level >= .floor ? replica.status.leads ?? readLeaseBallot : nil
         if current != leaderBallot {
             leaderBallot = current
@@ -107,7 +107,7 @@ final class KeyRangeProposer {
         }
         guard let history = settings.splitAndMergeHistory, !awaitsKeysFromSplit || settings.shard.target != nil else { return command([]) }
         let now = replica.timing.now
-        if movedKeysInquiry?.history != history { movedKeysInquiry = MovedKeysInquiry(of: settings.shard, in: history, at: now) }
+        if movedKeysInquiry?.history != history { movedKeysInquiry = MovedKeysLookup(of: settings.shard, in: history, at: now) }
         movedKeysInquiry?.askReceiversForProgress(executorOfShard) { [weak self] in self?.retryNowIfAwaitingRange() }
         // Use the wall clock's milliseconds as the attempt number. Receivers ignore attempts below one that they have seen, and the lost
         // replicas numbered theirs by log slot, which is always less.
@@ -120,7 +120,7 @@ final class KeyRangeProposer {
 
     private func proposeRangeUnlessInLog(_ transfers: KeyTransfers?) {
         guard let transfers else { return scheduleRetry() }
-        if let own = transfers.incoming {
+        if let own = transfers.initialTransfer {
             hasAnyRangeInLog = true
             applySettings(settings)
             isCurrentRangeInLog = awaitsKeysFromSplit || !own.isInitialRange || own.keys == configuredBounds && own.stage == .finished

@@ -18,7 +18,7 @@ package final class KeySender {
         case copying
         /// This shard can't stop serving the keys yet, because long commands or transactions have locked some. Changes are still copied
         /// meanwhile.
-        case awaitingLockRelease(HandOverLockWait)
+        case awaitingLockRelease(KeyMoveLockWait)
         /// No shard serves the keys, and their last changes are being copied. `time` is this shard's expiry clock when it stopped serving
         /// them, and `slotsUsed` its number of log slots then. The receiver continues from both values, so that expired keys stay expired,
         /// and `WATCH` versions never go back.
@@ -41,7 +41,7 @@ package final class KeySender {
     private let timing: any TimingPort
     private let clientWriteDelayMax: TimeSpan
     private let requests: TransferRequests
-    private let reader: TransferRowReader
+    private let rowReader: TransferRowReader
     private let rowScanLimit = RowScanLimit()
 
     /// The stage that the transfer has reached. Nil if it has not begun, as far as this node knows.
@@ -60,7 +60,7 @@ package final class KeySender {
 
     /// `clientWriteDelayMax` is the longest time for which a client's write is delayed so that the copy can catch up.
     package init(
-        _ receiver: ShardDescription, _ access: TransferEndpoints, _ timing: any TimingPort, limits: ShardLimits,
+        _ receiver: ShardDescription, _ access: KeyMoveOperations, _ timing: any TimingPort, limits: ShardLimits,
         clientWriteDelayMax: TimeSpan,
         electionTimeout: TimeSpan
     ) {
@@ -69,34 +69,34 @@ package final class KeySender {
         self.clientWriteDelayMax = clientWriteDelayMax
         movingKeys = KeyBounds(receiver.keys)
         requests = TransferRequests(access, timing)
-        reader = TransferRowReader(
+        rowReader = TransferRowReader(
             movingKeys, requests, rowScanLimit, batchSizes: TransferBatchSizes(limits, electionTimeout: electionTimeout),
             throttle: WriteThrottle(writeDelayMax: clientWriteDelayMax))
         requests.onFailure = { [weak self] in self?.handle($0) }
     }
 
-    var endpoints: TransferEndpoints { requests.endpoints }
-    var copiedKeyCount: Int { reader.keysReadCount }
+    var endpoints: KeyMoveOperations { requests.endpoints }
+    var copiedKeyCount: Int { rowReader.keysReadCount }
     /// How many elements have been copied, counting only the collections that are too large for one batch.
-    var copiedElementCount: Int { reader.elementsReadCount }
+    var copiedElementCount: Int { rowReader.elementsReadCount }
 
     /// Whether the table has to report each changed key, so that it can be copied again.
     var needsKeyChangeReports: Bool { isRunning && (replicatedStage ?? .copying) < .handedOver }
 
     /// Whether the leader has to delay the clients' writes to the moving keys, so that the copy can catch up.
-    package var delaysClientWrites: Bool { reader.throttle.delaysWritesUntil != nil }
+    package var delaysClientWrites: Bool { rowReader.throttle.delaysWritesUntil != nil }
 
     /// Whether the clients' writes have been delayed for the longest time allowed, and have to be let through.
-    package var hasClientWriteDelayExpired: Bool { reader.throttle.delaysWritesUntil.map { timing.now >= $0 } ?? false }
+    package var hasClientWriteDelayExpired: Bool { rowReader.throttle.delaysWritesUntil.map { timing.now >= $0 } ?? false }
 
     /// Whether the leader has to refuse new locks on the moving keys. They can pass to the receiver only at a moment when none is locked.
-    package var refusesLocksOnMovingKeys: Bool { lockWait?.refusesNewLocks(at: timing.now) ?? false }
+    package var refusesLocksOnMovingKeys: Bool { handOverLockWait?.refusesNewLocks(at: timing.now) ?? false }
 
-    package var deadline: Instant { min(requests.deadline, reader.throttle.delaysWritesUntil ?? .distantFuture) }
+    package var deadline: Instant { min(requests.deadline, rowReader.throttle.delaysWritesUntil ?? .distantFuture) }
 
     private var isRunning: Bool { if case .stopped = attemptPhase { false } else { true } }
     private var hasHandedOverKeys: Bool { if case .handedOver = attemptPhase { true } else { false } }
-    private var lockWait: HandOverLockWait? { if case .awaitingLockRelease(let wait) = attemptPhase { wait } else { nil } }
+    private var handOverLockWait: KeyMoveLockWait? { if case .awaitingLockRelease(let wait) = attemptPhase { wait } else { nil } }
 
     // MARK: Starting, stopping, and events from the replica
 
@@ -123,10 +123,10 @@ package final class KeySender {
         stop()
     }
 
-    package func endClientWriteDelay() { reader.throttle.endWriteDelay() }
+    package func endClientWriteDelay() { rowReader.throttle.endWriteDelay() }
 
     package func tick() {
-        if refusesLocksOnMovingKeys, endpoints.hasTransactionLocks(movingKeys), var wait = lockWait {
+        if refusesLocksOnMovingKeys, endpoints.hasTransactionLocks(movingKeys), var wait = handOverLockWait {
             wait.restartLockRefusalPeriod(at: timing.now)
             attemptPhase = .awaitingLockRelease(wait)
         }
@@ -137,11 +137,11 @@ package final class KeySender {
     package func keysChanged(_ changes: KeyChanges?) {
         guard needsKeyChangeReports else { return }
         guard let changes, !changes.isFlushed else { return beginAttempt() }
-        reader.add(changes)
+        rowReader.add(changes)
     }
 
     package func longCommandHasEnded() {
-        guard var wait = lockWait else { return }
+        guard var wait = handOverLockWait else { return }
         wait.didLongCommandEndDuringWait = true
         attemptPhase = .awaitingLockRelease(wait)
     }
@@ -210,10 +210,10 @@ package final class KeySender {
     // MARK: Copying rows, libraries and watch versions
 
     private func runNextCopyStep() {
-        if !reader.outbox.isEmpty { return send(reader.outbox.take(byteCount: reader.batchSizes.bytesPerStep)) }
+        if !rowReader.outbox.isEmpty { return send(rowReader.outbox.take(byteCount: rowReader.batchSizes.bytesPerStep)) }
         if !hasHandedOverKeys { updateThrottle() }
-        switch reader.takeNextStep(isHandedOver: hasHandedOverKeys) {
-        case .read(let read): reader.perform(read) { [self] in runNextCopyStep() }
+        switch rowReader.takeNextStep(isHandedOver: hasHandedOverKeys) {
+        case .read(let read): rowReader.perform(read) { [self] in runNextCopyStep() }
         case .handOverKeys: handOverKeys()
         case .finish:
             if endpoints.isMerge {
@@ -226,7 +226,7 @@ package final class KeySender {
 
     private func updateThrottle() {
         let heldWrites = delaysClientWrites
-        reader.updateThrottle(at: timing.now)
+        rowReader.updateThrottle(at: timing.now)
         if heldWrites != delaysClientWrites { timing.scheduleEndOfIteration() }
     }
 
@@ -243,13 +243,13 @@ package final class KeySender {
         case .outcome(.done):
             sendRetryCount = 0
             let clientsWait = delaysClientWrites || hasHandedOverKeys
-            reader.batchSizes.stepSize.adaptToWrite(rows, roundTrip: timing.now - sentAt, clientsWait: clientsWait)
-            if reader.batchSizes.stepSize.needsLatencyProbe, !hasHandedOverKeys { send([]) } else { runNextCopyStep() }
+            rowReader.batchSizes.stepSize.adaptToWrite(rows, roundTrip: timing.now - sentAt, clientsWait: clientsWait)
+            if rowReader.batchSizes.stepSize.needsLatencyProbe, !hasHandedOverKeys { send([]) } else { runNextCopyStep() }
         case .outcome(.failed(.locked)): runAfterDelay(Self.retryDelayIfLocked) { $0.send(rows) }
         case .outcome: scheduleNewAttempt()
         case .failed:
             sendRetryCount += 1
-            reader.batchSizes.stepSize.reset()
+            rowReader.batchSizes.stepSize.reset()
             releaseDelayedClientWrites()
             guard sendRetryCount <= (hasHandedOverKeys ? Self.sendRetryLimitWhileKeysUnserved : Self.sendRetryLimit) else {
                 return beginAttempt()
@@ -262,7 +262,7 @@ package final class KeySender {
     private func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
         let sentAt = timing.now
         let measured: (Outcome) -> Void = { [self] outcome in
-            reader.batchSizes.stepSize.adaptToWrite([], roundTrip: timing.now - sentAt, clientsWait: false)
+            rowReader.batchSizes.stepSize.adaptToWrite([], roundTrip: timing.now - sentAt, clientsWait: false)
             then(outcome)
         }
         requests.writeToReceiver(command, then: measured)
@@ -299,8 +299,9 @@ package final class KeySender {
     // MARK: Handing the keys over to the receiver
 
     private func handOverKeys() {
-        invariant(reader.backlog.hasReadAllScannedKeys && reader.outbox.isEmpty, "every key has been copied once before the hand-over")
-        if !reader.throttle.delaysWritesUntilLocksEnd { releaseDelayedClientWrites() }
+        invariant(
+            rowReader.backlog.hasReadAllScannedKeys && rowReader.outbox.isEmpty, "every key has been copied once before the hand-over")
+        if !rowReader.throttle.delaysWritesUntilLocksEnd { releaseDelayedClientWrites() }
         // Wait for a script that runs on an extended time limit. If its keys moved now, its work would be lost, and the commands queued
         // behind it would still be at this shard after their keys have left.
         guard !endpoints.isScriptWithExtraTimeRunning() else { return runAfterDelay { $0.runNextCopyStep() } }
@@ -321,16 +322,16 @@ package final class KeySender {
     /// Waits a moment before the next attempt to hand over the locked keys, and keeps copying their changes. If the locks last too long, it
     /// also delays new writes, since one long command after another could keep the keys locked forever.
     private func awaitLockRelease() {
-        let current = lockWait ?? HandOverLockWait(since: timing.now)
+        let current = handOverLockWait ?? KeyMoveLockWait(since: timing.now)
         attemptPhase = .awaitingLockRelease(current)
-        reader.throttle.delaysWritesUntilLocksEnd = current.shouldDelayClientWrites(at: timing.now, holdMax: clientWriteDelayMax)
+        rowReader.throttle.delaysWritesUntilLocksEnd = current.shouldDelayClientWrites(at: timing.now, holdMax: clientWriteDelayMax)
         runAfterDelay { $0.runNextCopyStep() }
     }
 
     /// Tells the receiver to start serving the keys. The command carries this shard's current time, so that keys which expired while no
     /// shard served them are gone for the receiver's first command.
     private func tellReceiverToServeKeys() {
-        guard case .handedOver(let time, let slotsUsed) = attemptPhase, reader.outbox.isEmpty else {
+        guard case .handedOver(let time, let slotsUsed) = attemptPhase, rowReader.outbox.isEmpty else {
             violated("the receiver opens only after the hand-over, and with all rows that were read")
         }
         let command: TransferCommand = .open(
@@ -346,7 +347,7 @@ package final class KeySender {
         resetAttempt(to: .deletingMovedRows)
         guard !endpoints.isMerge else { return deleteMovedRows(after: 0) }
         requests.readReceiver(.transfers) { [self] outcome in
-            deleteMovedRows(after: 0, sizes: ServiceReply.outcome(outcome).decodedKeyTransfers?.incoming?.copy.sizes ?? [])
+            deleteMovedRows(after: 0, sizes: ServiceReply.outcome(outcome).decodedKeyTransfers?.initialTransfer?.copy.sizes ?? [])
         }
     }
 
@@ -393,7 +394,7 @@ package final class KeySender {
 
     private func resetAttempt(to phase: AttemptPhase) {
         self.attemptPhase = phase
-        reader.reset()
+        rowReader.reset()
         sentLibraries = nil
         sendRetryCount = 0
         releaseDelayedClientWrites()
@@ -401,6 +402,6 @@ package final class KeySender {
 
     private func releaseDelayedClientWrites() {
         if delaysClientWrites { timing.scheduleEndOfIteration() }
-        reader.throttle.reset()
+        rowReader.throttle.reset()
     }
 }

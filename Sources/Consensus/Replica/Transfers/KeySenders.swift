@@ -6,7 +6,7 @@ import DecreeSharding
 
 /// Owns one `KeySender` for each shard that gets keys from this one. They run only while this node leads the shard.
 final class KeySenders {
-    struct ReplicaServices {
+    struct ReplicaOperations {
         let execute: (Command, _ isLocal: Bool, @escaping (ServiceReply) -> Void) -> Void
         let executorOfShard: (ShardID) -> (any CommandExecutor)?
         /// The time on the clock that the shard's replicas share, in Unix milliseconds; 0 if this replica does not know it yet.
@@ -18,7 +18,7 @@ final class KeySenders {
     }
 
     private let senders: [KeySender]
-    private let replicaServices: ReplicaServices
+    private let replicaOperations: ReplicaOperations
     private let timing: any TimingPort
     /// Whether this shard has its own keys. A shard that a split creates has to receive them first. If it passed keys on to a further shard
     /// before that, it would hand over an empty range.
@@ -26,7 +26,7 @@ final class KeySenders {
     private var leaderBallot: Ballot?
     private var retryResumingTransfersAt = Instant.distantFuture
 
-    init(_ settings: ShardServer.Settings, _ host: ReplicaServices, _ timing: any TimingPort) {
+    init(_ settings: ShardServer.Settings, _ host: ReplicaOperations, _ timing: any TimingPort) {
         func makeSender(_ receiver: ShardDescription, isMerge: Bool) -> KeySender {
             KeySender(
                 receiver, Self.makeEndpoints(to: receiver.id, merging: isMerge ? settings.shard.id : nil, host), timing,
@@ -36,13 +36,13 @@ final class KeySenders {
         senders =
             settings.shardsReceivingKeys.map { makeSender($0, isMerge: false) }
             + (settings.mergeTarget.map { [makeSender($0, isMerge: true)] } ?? [])
-        self.replicaServices = host
+        self.replicaOperations = host
         self.timing = timing
         hasShardReceivedItsKeys = settings.shard.source == nil
     }
 
-    private static func makeEndpoints(to receiver: ShardID, merging shard: ShardID?, _ host: ReplicaServices) -> TransferEndpoints {
-        TransferEndpoints(
+    private static func makeEndpoints(to receiver: ShardID, merging shard: ShardID?, _ host: ReplicaOperations) -> KeyMoveOperations {
+        KeyMoveOperations(
             mergeSourceShardID: shard?.rawValue,
             write: { mutation, completion in
                 host.execute(.mutation(mutation), false) { reply in
@@ -90,22 +90,22 @@ final class KeySenders {
     private func resumeTransfersFromLog() {
         let current = leaderBallot
         retryResumingTransfersAt = .distantFuture
-        replicaServices.execute(.query(.transfers), false) { [weak self] reply in
+        replicaOperations.execute(.query(.transfers), false) { [weak self] reply in
             guard let self, leaderBallot == current else { return }
             guard case .outcome = reply, let transfers = reply.decodedKeyTransfers else {
                 retryResumingTransfersAt = timing.now + .milliseconds(200)
                 return timing.scheduleEndOfIteration()
             }
-            if let own = transfers.incoming, own.stage >= .handedOver { hasShardReceivedItsKeys = true }
+            if let own = transfers.initialTransfer, own.stage >= .handedOver { hasShardReceivedItsKeys = true }
             for transfer in transfers.all {
-                senders.first { $0.transferLink == transfer.link }?.resume(transfer.stage)
+                senders.first { $0.splitOrMergeLink == transfer.link }?.resume(transfer.stage)
             }
         }
     }
 
     /// Starts the split or merge that `link` names, for an operator. If it is running or done already, only reports its progress.
     func startTransfer(_ link: KeyTransfer.Link) -> AdministrationReply {
-        guard let sender = senders.first(where: { $0.transferLink == link }) else {
+        guard let sender = senders.first(where: { $0.splitOrMergeLink == link }) else {
             return .error("the cluster file does not say that this shard gets keys from here")
         }
         guard hasShardReceivedItsKeys || sender.replicatedStage != nil else {
@@ -130,10 +130,10 @@ final class KeySenders {
 
     /// Cancels a split for good. That is refused once this shard has stopped serving the keys.
     func cancelSplit(_ receiver: ShardID, completion: @escaping (AdministrationReply) -> Void) {
-        replicaServices.execute(.mutation(.transfer(.callOff(receiver: receiver.rawValue))), false) { [weak self] reply in
+        replicaOperations.execute(.mutation(.transfer(.callOff(receiver: receiver.rawValue))), false) { [weak self] reply in
             switch reply {
             case .outcome(.done):
-                self?.senders.first { $0.transferLink == .split(to: receiver.rawValue) }?.markAsCancelled()
+                self?.senders.first { $0.splitOrMergeLink == .split(to: receiver.rawValue) }?.markAsCancelled()
                 completion(.done)
             case .outcome(.integer(Int64(KeyTransfer.Stage.handingOver.rawValue))):
                 completion(.busy("its keys are being handed over; try again"))
@@ -152,7 +152,7 @@ final class KeySenders {
             sender.replicatedStage.map {
                 KeyMoveProgress(
                     receiver: sender.receiver.id, isMerge: sender.endpoints.isMerge,
-                    hasOpenTransactions: sender.endpoints.isMerge && replicaServices.transactionRecovery.hasOpenTransactions, stage: $0,
+                    hasOpenTransactions: sender.endpoints.isMerge && replicaOperations.transactionRecovery.hasOpenTransactions, stage: $0,
                     copiedKeyCount: sender.copiedKeyCount)
             }
         }
@@ -171,7 +171,7 @@ package struct KeyMoveProgress: Hashable, Sendable {
 }
 
 extension KeySender {
-    fileprivate var transferLink: KeyTransfer.Link {
+    fileprivate var splitOrMergeLink: KeyTransfer.Link {
         endpoints.isMerge ? .mergeInto(receiver.id.rawValue) : .split(to: receiver.id.rawValue)
     }
 

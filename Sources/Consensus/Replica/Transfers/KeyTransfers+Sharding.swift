@@ -8,10 +8,10 @@ extension KeyTransfers {
         func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
             KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)
         }
-        let first = history.firstRange(of: shard)
+        let first = history.initialRange(of: shard)
         var all = [shard.source == nil ? transfer(.first, first, .finished, attempt: 0) : transfer(.first, first, .handedOver)]
         for other in history.shards {
-            if other.source == shard.id { all.append(transfer(.split(to: other.id.rawValue), history.firstRange(of: other), .finished)) }
+            if other.source == shard.id { all.append(transfer(.split(to: other.id.rawValue), history.initialRange(of: other), .finished)) }
             if other.target == shard.id { all.append(transfer(.mergeFrom(other.id.rawValue), other.keys, .handedOver)) }
         }
         if let target = shard.target { all.append(transfer(.mergeInto(target.rawValue), shard.keys, .finished)) }

@@ -4,7 +4,7 @@ import DequeModule
 /// Tracks the collections that are too large for a split or merge to copy in one batch: how far each has been copied, and which copied
 /// elements have changed since.
 struct LargeCollectionCopies {
-    private struct Progress {
+    private struct CopyProgress {
         let key: [UInt8]
         /// The subkey from which elements have not been copied yet. Nil once all have been.
         var nextSubkeyToCopy: [UInt8]?
@@ -28,7 +28,7 @@ struct LargeCollectionCopies {
     /// How a write to an element affects the copy: not at all, by adding to the part that is not copied yet, or by needing a second copy.
     enum ElementChangeEffect { case none, notCopiedYet, needsRecopy }
 
-    private var progressByCollectionID: [UInt64: Progress] = [:]
+    private var progressByCollectionID: [UInt64: CopyProgress] = [:]
     private var collectionIDsByKey: [[UInt8]: UInt64] = [:]
     /// The IDs of the collections whose original elements, those from before the copy began, are not all copied yet. IDs are removed
     /// lazily, so some may be finished or no longer tracked.
@@ -58,7 +58,7 @@ struct LargeCollectionCopies {
         let count = Self.elementRowCountUpperBound(of: collection)
         // If the collection is tracked already, its key has been renamed, so forget the former key.
         if let former = progressByCollectionID[id] { collectionIDsByKey[former.key] = nil }
-        progressByCollectionID[id] = Progress(
+        progressByCollectionID[id] = CopyProgress(
             key: key, nextSubkeyToCopy: next, elementCountAtStart: count, uncopiedOriginalElementCount: count, uncopiedElementCount: count,
             unreadElementsChecksum: unreadHash)
         collectionIDsByKey[key] = id

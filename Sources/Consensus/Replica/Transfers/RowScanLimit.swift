@@ -15,14 +15,14 @@ final class RowScanLimit {
 
     /// Returns the row ID after which the scan's next page begins: `id`, or an ID beyond all rows once the scan has reached its limit. An
     /// `id` of 0 begins a new scan. `read` queries the shard that is scanned.
-    func nextScanCursor(after id: UInt64, _ read: (Query, @escaping TransferEndpoints.Completion) -> Void) -> UInt64 {
+    func nextScanCursor(after id: UInt64, _ read: (Query, @escaping KeyMoveOperations.Completion) -> Void) -> UInt64 {
         if id == 0 { lastRowLookup = LastRowLookup() }
         if let last = lastRowLookup.lastRowID { return id < last ? id : Self.rowIDBeyondAllRows }
         guard id > 0, !lastRowLookup.isQueryInFlight else { return id }
         lastRowLookup.isQueryInFlight = true
         // Send a read of no keys, only to get the largest row ID from its answer. `Query.keySet` returns that too, but waits for locks.
-        read(.part(PartRead())) { [lastRowLookup] reply in
-            lastRowLookup.lastRowID = reply.outcome.flatMap { PartAnswer($0, to: PartRead()) }?.moment.largestID
+        read(.part(ParticipantRead())) { [lastRowLookup] reply in
+            lastRowLookup.lastRowID = reply.outcome.flatMap { ParticipantAnswer($0, to: ParticipantRead()) }?.readPoint.largestID
             lastRowLookup.isQueryInFlight = false
         }
         return id

@@ -6,15 +6,15 @@ struct TransferBatchSizes {
     private static let elementsInFirstReadMax: Int = 256
 
     var stepSize: TransferStepSize { didSet { elementsPerStep.itemsPerBatchMax = stepSize.elementCount } }
-    private(set) var keysPerStep = BatchSize(itemsPerBatch: 16, itemsPerBatchMax: 512)
-    private(set) var elementsPerStep: BatchSize
+    private(set) var keysPerStep = AdaptiveBatchSize(itemsPerBatch: 16, itemsPerBatchMax: 512)
+    private(set) var elementsPerStep: AdaptiveBatchSize
     /// How many elements are read along with the key of a collection that the receiver does not have yet.
     let elementsInFirstRead: Int
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
         stepSize = TransferStepSize(limits, electionTimeout: electionTimeout)
         elementsInFirstRead = min(limits.keyMoveElementsPerReadMax, Self.elementsInFirstReadMax)
-        elementsPerStep = BatchSize(itemsPerBatch: elementsInFirstRead, itemsPerBatchMax: limits.keyMoveElementsPerReadMax)
+        elementsPerStep = AdaptiveBatchSize(itemsPerBatch: elementsInFirstRead, itemsPerBatchMax: limits.keyMoveElementsPerReadMax)
     }
 
     var bytesPerStep: Int { stepSize.byteCount }

@@ -12,7 +12,7 @@ final class TransferRequests {
         case permanent(CommandFailure)
     }
 
-    let endpoints: TransferEndpoints
+    let endpoints: KeyMoveOperations
     /// Called when a request fails, instead of that request's `then`.
     var onFailure: (Failure) -> Void = { _ in }
 
@@ -21,7 +21,7 @@ final class TransferRequests {
     private var cancellationCount: Int = 0
     private var timer: (deadline: Instant, action: () -> Void)?
 
-    init(_ access: TransferEndpoints, _ timing: any TimingPort) {
+    init(_ access: KeyMoveOperations, _ timing: any TimingPort) {
         self.endpoints = access
         self.timing = timing
     }
@@ -50,39 +50,39 @@ final class TransferRequests {
 
     // MARK: Requests to the two shards
 
-    func readOwnTable(_ query: Query, then: @escaping (Outcome) -> Void) { endpoints.readOwnTable(query, replyHandler(then)) }
+    func readOwnTable(_ query: Query, then: @escaping (Outcome) -> Void) { endpoints.readOwnTable(query, outcomeHandler(then)) }
 
-    func readReceiver(_ query: Query, then: @escaping (Outcome) -> Void) { endpoints.readReceiver(query, completion: replyHandler(then)) }
+    func readReceiver(_ query: Query, then: @escaping (Outcome) -> Void) { endpoints.readReceiver(query, completion: outcomeHandler(then)) }
 
     /// Writes to the sender's own shard. Unlike `writeToOwnShard`, it passes failures to `onReply` too, and not to `onFailure`.
-    func tryWriteToOwnShard(_ command: TransferCommand, onReply: @escaping TransferEndpoints.Completion) {
-        endpoints.writeToOwnShard(command, completion: unlessCancelled(onReply))
+    func tryWriteToOwnShard(_ command: TransferCommand, onReply: @escaping KeyMoveOperations.Completion) {
+        endpoints.writeToOwnShard(command, completion: ignoringIfCancelled(onReply))
     }
 
     func writeToOwnShard(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
-        endpoints.writeToOwnShard(command, completion: replyHandler(then))
+        endpoints.writeToOwnShard(command, completion: outcomeHandler(then))
     }
 
     func writeToReceiver(_ command: TransferCommand, then: @escaping (Outcome) -> Void) {
-        endpoints.writeToReceiver(command, completion: replyHandler(then))
+        endpoints.writeToReceiver(command, completion: outcomeHandler(then))
     }
 
     /// Writes to the receiver. Unlike the overload with `then`, it passes failures to `onReply` too, and not to `onFailure`.
-    func writeToReceiver(_ command: TransferCommand, onReply: @escaping TransferEndpoints.Completion) {
-        endpoints.writeToReceiver(command, completion: unlessCancelled(onReply))
+    func writeToReceiver(_ command: TransferCommand, onReply: @escaping KeyMoveOperations.Completion) {
+        endpoints.writeToReceiver(command, completion: ignoringIfCancelled(onReply))
     }
 
     /// Returns a reply handler that calls `then` on success, and also if the keys were locked (`locked` or `undecided`). All other failures
     /// go to `onFailure`.
-    private func replyHandler(_ then: @escaping (Outcome) -> Void) -> TransferEndpoints.Completion {
-        unlessCancelled { [self] reply in
+    private func outcomeHandler(_ then: @escaping (Outcome) -> Void) -> KeyMoveOperations.Completion {
+        ignoringIfCancelled { [self] reply in
             guard case .outcome(let outcome) = reply else { return onFailure(.transient) }
             guard case .failed(let failure) = outcome, failure != .locked, failure != .undecided else { return then(outcome) }
             onFailure(failure == .shardNotEmpty || failure == .keysElsewhere ? .permanent(failure) : .transient)
         }
     }
 
-    private func unlessCancelled(_ body: @escaping TransferEndpoints.Completion) -> TransferEndpoints.Completion {
+    private func ignoringIfCancelled(_ body: @escaping KeyMoveOperations.Completion) -> KeyMoveOperations.Completion {
         let sentIn = cancellationCount
         return { [weak self] reply in
             if self?.cancellationCount == sentIn { body(reply) }

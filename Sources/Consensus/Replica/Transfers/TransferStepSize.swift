@@ -82,7 +82,7 @@ struct TransferStepSize {
 }
 
 /// How many keys or elements a split or merge reads at a time. The number adapts, so that a batch has about `bytesPerBatch` bytes.
-struct BatchSize {
+struct AdaptiveBatchSize {
     private(set) var itemsPerBatch: Int
     var itemsPerBatchMax: Int { didSet { itemsPerBatch = min(itemsPerBatch, itemsPerBatchMax) } }
 

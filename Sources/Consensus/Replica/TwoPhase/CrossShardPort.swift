@@ -6,7 +6,7 @@ package import DecreeShardState
 package protocol CrossShardPort: ScriptPort {
     /// Runs the command on `rows`, and calls `completion` once, on the caller's thread. It gets nil if a read from `rows` has failed.
     /// A script is killed once `scriptKillCallCount` exceeds `killCalls`.
-    func run(_ command: Command, rows: any ProcedureRows, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void)
+    func run(_ command: Command, rows: any CrossShardRowSource, killCalls: Int, completion: @escaping (CrossShardResult?) -> Void)
 }
 
 package struct CrossShardResult: Sendable {
@@ -26,7 +26,7 @@ package struct CrossShardResult: Sendable {
 /// Supplies the rows for a command across shards, which runs on its own thread. Rows from several shards may show a state that never
 /// existed, so the result is valid only once the coordinator has checked that they are unchanged. The methods are called one at a time, on
 /// the event loop that started the command.
-package protocol ProcedureRows: AnyObject {
+package protocol CrossShardRowSource: AnyObject {
     /// The feature level under which the command runs. Some commands behave differently at different levels.
     var featureLevel: UInt16 { get }
     /// Fetches the rows of `keys`. The completion gets nil if the rows can't be read now.

@@ -112,7 +112,7 @@ final class TransactionRecovery {
             if part.transaction.state == .prepared, now - part.enteredStateAt >= commitDecisionTimeout {
                 markAsStalled(part.transaction.id)
             }
-            if part.recoveryDueAt <= now { recover(part.transaction) }
+            if part.recoveryDueAt <= now { recoverTransaction(part.transaction) }
         }
     }
 
@@ -121,7 +121,7 @@ final class TransactionRecovery {
         send(.stall(id), to: ownShardName) { [weak self] _ in self?.transactionsBeingMarkedStalled.remove(id) }
     }
 
-    private func recover(_ open: OpenTransaction) {
+    private func recoverTransaction(_ open: OpenTransaction) {
         participantRecords[open.id]?.recoveryDueAt = .distantFuture
         let others = open.participants.map(\.shard).filter { $0 != ownShardName }
         switch open.state {

@@ -130,7 +130,7 @@ final class ProposalWaitQueue {
 
     func addIfMustWait(_ proposal: inout Proposal) -> Bool {
         guard !waiters.isEmpty || !scriptsDelayedByLocks.isEmpty || !rangesWithPausedWrites.isEmpty else { return false }
-        let summary = proposal.summarize()
+        let summary = proposal.cachedSummary()
         guard let reason = waitReason(of: proposal, summary) else { return false }
         insert(&proposal, .blocked(reason))
         return true
@@ -139,7 +139,7 @@ final class ProposalWaitQueue {
     /// Adds a proposal from the `ProposalQueue` to this queue if its predecessor in its session has meanwhile begun to wait. Returns
     /// whether the proposal has to wait.
     func addIfPredecessorWaits(_ proposal: inout Proposal) -> Bool {
-        guard !waitersByID.isEmpty, hasWaitingPredecessor(proposal, proposal.summarize()) else { return false }
+        guard !waitersByID.isEmpty, hasWaitingPredecessor(proposal, proposal.cachedSummary()) else { return false }
         guard let known = waitersByID[proposal.id] else {
             insert(&proposal, .blocked(.earlierCommand))
             return true
@@ -168,7 +168,7 @@ final class ProposalWaitQueue {
 
     @discardableResult private func insert(_ proposal: inout Proposal, _ state: State) -> Waiter {
         proposal.sequenceInLogTail = 0
-        let summary = proposal.summarize()
+        let summary = proposal.cachedSummary()
         let waiter = Waiter(proposal, summary, state, at: timing.now)
         waiters.insert(waiter, at: waiters.lastIndex { $0.waitingSince <= waiter.waitingSince }.map { $0 + 1 } ?? 0)
         adjustByteAndProcedureCounts(for: waiter, by: 1)

@@ -15,13 +15,13 @@ struct Proposal {
     /// The proposal's number in `LogTail`, which lets scripts see the effects of proposals that are not applied yet. The numbers ascend in
     /// the log's order. 0 if the proposal has not been passed to `LogTail`.
     var sequenceInLogTail: UInt64 = 0
-    /// The command's decoded keys, cached by `summarize`. It is usually nil: the leader decodes a command only to see whether it has to
+    /// The command's decoded keys, cached by `cachedSummary`. It is usually nil: the leader decodes a command only to see whether it has to
     /// wait behind a script or a key move.
     var summary: ProposalSummary?
 
     var id: CommandID { CommandID(session: session, sequence: sequence) }
 
-    mutating func summarize() -> ProposalSummary {
+    mutating func cachedSummary() -> ProposalSummary {
         if let summary { return summary }
         let decoded = ProposalSummary(command)
         summary = decoded

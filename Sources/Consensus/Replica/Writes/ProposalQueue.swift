@@ -12,8 +12,8 @@ final class ProposalQueue {
     enum ProcedureRunResult {
         /// The procedure has run, and this entry with its effects replaces it.
         case producedLogEntry([UInt8])
-        /// The procedure moves to the wait queue, with the later commands of its session. `met` holds the keys that this attempt used.
-        case mustWait(ProposalWaitQueue.State, met: ReadWriteSet = ReadWriteSet())
+        /// The procedure moves to the wait queue, with the later commands of its session. `usedKeys` holds the keys that this attempt used.
+        case mustWait(ProposalWaitQueue.State, usedKeys: ReadWriteSet = ReadWriteSet())
         case notRunYet
     }
 
@@ -22,7 +22,7 @@ final class ProposalQueue {
     private var proposalsWithSlots: Deque<(slot: Slot, proposal: Proposal)> = []
     /// The batch that `takeBatch` has returned last, until `assignSlots` moves it to `proposalsWithSlots`.
     private var batchAwaitingSlots: [Proposal] = []
-    private var queued: Deque<Proposal> = []
+    private var queuedProposals: Deque<Proposal> = []
     /// Updates the time in a command that leaves the wait queue, so that its wait does not shorten the TTL that it sets.
     var refreshTimeInCommand: (inout [UInt8]) -> Void = { _ in }
     private var lastAssignedLogTailSequence: UInt64 = 0
@@ -32,17 +32,17 @@ final class ProposalQueue {
     init(waitQueue: ProposalWaitQueue) { self.waitQueue = waitQueue }
 
     /// The number of commands that have no slot yet, queued or waiting. `byteCount` and `procedureCount` cover the same commands.
-    var count: Int { queued.count + waitQueue.count }
+    var count: Int { queuedProposals.count + waitQueue.count }
     var byteCount: Int { queuedByteCount + waitQueue.byteCount }
     var procedureCount: Int { queuedProcedureCount + waitQueue.procedureCount }
 
     /// Whether the first queued command can be proposed now. A procedure that has not run yet can't, and the wait queue is ignored. Callers
     /// keep scheduling event loop iterations while this is true, so counting those commands would make the loop spin.
-    var hasProposableCommand: Bool { !queued.isEmpty && queued[0].procedureToRun == nil }
+    var hasProposableCommand: Bool { !queuedProposals.isEmpty && queuedProposals[0].procedureToRun == nil }
 
     /// Whether a `Mutation.step`, the entry that continues unfinished long commands, is queued.
     var hasQueuedLongCommandStep: Bool {
-        queued.contains {
+        queuedProposals.contains {
             guard $0.session == .none, case .step? = try? SessionCommand(bytes: $0.command).mutation else { return false }
             return true
         }
@@ -61,7 +61,7 @@ final class ProposalQueue {
 
     private func append(_ proposal: Proposal) {
         adjustByteAndProcedureCounts(for: proposal, by: 1)
-        queued.append(proposal)
+        queuedProposals.append(proposal)
     }
 
     private func adjustByteAndProcedureCounts(for proposal: Proposal, by change: Int) {
@@ -79,8 +79,8 @@ final class ProposalQueue {
     /// Updates the time in the last queued command, if the leader itself issued that command and it carries a time. This saves a separate
     /// entry for the new time. Returns whether it did.
     func tryUpdateTimeInLastCommand(to time: UInt64) -> Bool {
-        guard let last = queued.last, last.session == .none, SessionCommand.needsTime(last.command) else { return false }
-        SessionCommand.write(time: time, into: &queued[queued.count - 1].command)
+        guard let last = queuedProposals.last, last.session == .none, SessionCommand.needsTime(last.command) else { return false }
+        SessionCommand.write(time: time, into: &queuedProposals[queuedProposals.count - 1].command)
         return true
     }
 
@@ -89,11 +89,11 @@ final class ProposalQueue {
     func takeBatch(atMost countMax: Int, commandCapacity: Int, byteCapacity: Int) -> [[UInt8]] {
         invariant(batchAwaitingSlots.isEmpty, "the last batch has got its slots")
         var commands: [[UInt8]] = []
-        commands.reserveCapacity(min(countMax, queued.count))
+        commands.reserveCapacity(min(countMax, queuedProposals.count))
         var remaining = byteCapacity
         var commandCount = 0
         while commands.count < countMax, commandCount < commandCapacity, remaining > 0, hasProposableCommand {
-            let proposal = queued.removeFirst()
+            let proposal = queuedProposals.removeFirst()
             commandCount += SessionCommand.commandCount(in: proposal.command)
             queuedByteCount -= proposal.command.count
             remaining -= proposal.command.count
@@ -127,7 +127,7 @@ final class ProposalQueue {
         proposalsWithSlots = []
         queuedByteCount = 0
         queuedProcedureCount = 0
-        return exchange(&queued, with: []) + waitQueue.removeAll()
+        return exchange(&queuedProposals, with: []) + waitQueue.removeAll()
     }
 
     // MARK: Scripts that run on the table's thread
@@ -135,14 +135,15 @@ final class ProposalQueue {
     /// The oldest proposal's number in `LogTail`, which shows scripts the effects of unapplied proposals. Nil if there is no proposal, or
     /// if the oldest has not been passed to `LogTail`.
     var oldestLogTailSequence: UInt64? {
-        (proposalsWithSlots.first?.proposal.sequenceInLogTail ?? queued.first?.sequenceInLogTail).flatMap { $0 == 0 ? nil : $0 }
+        (proposalsWithSlots.first?.proposal.sequenceInLogTail ?? queuedProposals.first?.sequenceInLogTail).flatMap { $0 == 0 ? nil : $0 }
     }
 
     /// Numbers and returns the proposals to pass to `LogTail`, which shows scripts the effects of unapplied proposals. It stops at the last
     /// queued procedure, or after `proceduresMax` of them. Proposals that were passed before are left out, unless `renumberingAll` is set
     /// because `LogTail` starts empty.
     func assignLogTailSequences(renumberingAll all: Bool, proceduresMax: Int) -> [Proposal] {
-        guard let last = queued.indices.lazy.filter({ self.queued[$0].procedureToRun != nil }).prefix(proceduresMax).max() else {
+        guard let last = queuedProposals.indices.lazy.filter({ self.queuedProposals[$0].procedureToRun != nil }).prefix(proceduresMax).max()
+        else {
             return []
         }
         var numbered: [Proposal] = []
@@ -154,23 +155,23 @@ final class ProposalQueue {
         }
         let firstProposed = all ? 0 : proposalsWithSlots.lastIndex { $0.proposal.sequenceInLogTail != 0 } ?? 0
         for index in firstProposed..<proposalsWithSlots.count { number(&proposalsWithSlots[index].proposal) }
-        for index in 0...last { number(&queued[index]) }
+        for index in 0...last { number(&queuedProposals[index]) }
         return numbered
     }
 
     /// Rebuilds the queue after the table's thread has tried to run its procedures. `resolution` returns the result for each one, in order.
     /// That thread got only as far as the proposal numbered `processedUpTo`, so later ones lose their numbers and are passed to it again.
     func applyProcedureResults(processedUpTo reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> ProcedureRunResult) {
-        guard let start = queued.firstIndex(where: { $0.procedureToRun != nil }) else { return }
-        let rest = Array(queued[start...])
-        queued.removeLast(rest.count)
+        guard let start = queuedProposals.firstIndex(where: { $0.procedureToRun != nil }) else { return }
+        let rest = Array(queuedProposals[start...])
+        queuedProposals.removeLast(rest.count)
         for var proposal in rest {
             adjustByteAndProcedureCounts(for: proposal, by: -1)
             if proposal.sequenceInLogTail > reached { proposal.sequenceInLogTail = 0 }
             if waitQueue.addIfPredecessorWaits(&proposal) { continue }
             switch proposal.procedureToRun.map({ resolution(proposal, $0) }) ?? .notRunYet {
             case .notRunYet: append(proposal)
-            case .mustWait(let state, let met): waitQueue.addOrUpdate(script: &proposal, state, usedKeys: met)
+            case .mustWait(let state, let usedKeys): waitQueue.addOrUpdate(script: &proposal, state, usedKeys: usedKeys)
             case .producedLogEntry(let command):
                 waitQueue.remove(script: proposal.id)
                 append(
@@ -187,21 +188,23 @@ final class ProposalQueue {
     /// next job. A lock request does not overtake a script that has already waited, since a stream of transactions could then keep the
     /// script from running.
     private func moveCommandsAheadOfProcedures(from start: Int) {
-        guard let first = queued[start...].firstIndex(where: { $0.procedureToRun != nil }), queued[first].sequenceInLogTail == 0 else {
+        guard let first = queuedProposals[start...].firstIndex(where: { $0.procedureToRun != nil }),
+            queuedProposals[first].sequenceInLogTail == 0
+        else {
             return
         }
         var passing: [Proposal] = []
         var passed: [Proposal] = []
         var sessions: Set<SessionID> = []
         var barsLocks = false
-        for proposal in queued[first...] {
+        for proposal in queuedProposals[first...] {
             if proposal.procedureToRun != nil, proposal.summary?.firstWaitBeganAt != nil { barsLocks = true }
             if proposal.procedureToRun != nil || barsLocks && SessionCommand.takesLocks(proposal.command) {
                 sessions.insert(proposal.session)
             }
             if sessions.contains(proposal.session) { passed.append(proposal) } else { passing.append(proposal) }
         }
-        if !passing.isEmpty { queued.replaceSubrange(first..., with: passing + passed) }
+        if !passing.isEmpty { queuedProposals.replaceSubrange(first..., with: passing + passed) }
     }
 
     /// Retries the scripts that found their keys locked. Until they have run, later writes and locks on those keys still wait for them.
@@ -218,7 +221,7 @@ final class ProposalQueue {
     /// should then not start yet, since it would make that script wait again.
     func hasQueuedScript(dueBefore waiter: ProposalWaitQueue.Waiter) -> Bool {
         queuedProcedureCount > 0
-            && queued.contains { proposal in
+            && queuedProposals.contains { proposal in
                 guard proposal.procedureToRun != nil, let since = proposal.summary?.firstWaitBeganAt else { return false }
                 return since <= waiter.waitingSince || waitQueue[proposal.id] == nil
             }
@@ -226,17 +229,17 @@ final class ProposalQueue {
 
     /// Returns the newest proposal that must reach the table before the slow script `call` may read it: the connection's previous command,
     /// or a command that changes or locks one of `keys`. Proposals whose rows are in `rowsWrittenBySlowScripts` need not be awaited.
-    func newestProposal(toAwaitBy call: ProcedureCall, claiming keys: ReadWriteSet) -> ProposalSummary? {
+    func newestBlockingProposal(toAwaitBy call: ProcedureCall, claiming keys: ReadWriteSet) -> ProposalSummary? {
         let predecessor = CommandID(session: call.id.session, sequence: call.previousSequenceInSession)
         let readsUnappliedRows = !call.watchesKeys && !keys.usesWholeDatabase
         func writer(_ proposal: inout Proposal) -> ProposalSummary? {
             guard proposal.procedureToRun == nil else { return nil }
-            let summary = proposal.summarize()
+            let summary = proposal.cachedSummary()
             guard summary.writtenRows == nil || !readsUnappliedRows else { return nil }
-            let isInTheWay = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.sharesReads(keys)
+            let isInTheWay = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.mayReadSameKey(keys)
             return isInTheWay || proposal.id == predecessor ? summary : nil
         }
-        for index in queued.indices.reversed() { if let found = writer(&queued[index]) { return found } }
+        for index in queuedProposals.indices.reversed() { if let found = writer(&queuedProposals[index]) { return found } }
         for index in proposalsWithSlots.indices.reversed() { if let found = writer(&proposalsWithSlots[index].proposal) { return found } }
         return nil
     }
@@ -246,13 +249,13 @@ final class ProposalQueue {
     var rowsWrittenBySlowScripts: [Key: FoundRow?] {
         var rows: [Key: FoundRow?] = [:]
         for (_, proposal) in proposalsWithSlots { if let written = proposal.summary?.writtenRows { rows.merge(written) { $1 } } }
-        for proposal in queued { if let written = proposal.summary?.writtenRows { rows.merge(written) { $1 } } }
+        for proposal in queuedProposals { if let written = proposal.summary?.writtenRows { rows.merge(written) { $1 } } }
         return rows
     }
 
     /// Whether the proposal with this summary is still in this queue, which means that the table has not been given it yet.
     func containsProposal(_ writer: ProposalSummary) -> Bool {
-        proposalsWithSlots.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
+        proposalsWithSlots.contains { $0.proposal.summary === writer } || queuedProposals.contains { $0.summary === writer }
     }
 
     /// Replaces a waiting script with `command`, the log entry for its result, and queues that. If the script has run, the entry goes ahead
@@ -262,9 +265,9 @@ final class ProposalQueue {
             origin: waiter.proposal.origin, session: waiter.proposal.session, sequence: waiter.proposal.sequence, command: command)
         proposal.summary = summary
         let index: Int? =
-            queuedProcedureCount > 0 && waiter.state == .scriptIsRunning ? queued.firstIndex { $0.procedureToRun != nil } : nil
+            queuedProcedureCount > 0 && waiter.state == .scriptIsRunning ? queuedProposals.firstIndex { $0.procedureToRun != nil } : nil
         adjustByteAndProcedureCounts(for: proposal, by: 1)
-        queued.insert(proposal, at: index ?? queued.count)
+        queuedProposals.insert(proposal, at: index ?? queuedProposals.count)
         waitQueue.remove(script: proposal.id, waiter)
         enqueueReadyWaiters()
         return index != nil

@@ -22,14 +22,14 @@ package struct SessionOrder {
     }
 
     private var ballot: Ballot?
-    private var sessions: [SessionProgress] = []
+    private var sessionProgress: [SessionProgress] = []
     private var progressIndexBySession: [SessionID: Int] = [:]
     /// Caches the last lookup in `progressIndexBySession`. Consecutive commands mostly have the same session, and each command looks it up
     /// several times.
     private var cachedIndexLookup: (session: SessionID, position: Int)?
 
     /// When this many sessions are tracked, the idle ones are forgotten.
-    private var pruneThreshold = Sessions.sessionsMax
+    private var sessionCountToPruneAt = Sessions.sessionsMax
 
     package init(ballot: Ballot? = nil) { self.ballot = ballot }
 
@@ -45,25 +45,25 @@ package struct SessionOrder {
     /// Whether the command has been proposed and not applied yet.
     package mutating func isInFlight(_ sequence: UInt64, of session: SessionID) -> Bool {
         guard let index = progressIndex(of: session) else { return false }
-        return sequence <= sessions[index].highestProposedSequence ?? sessions[index].lastProposedSequence
-            && sequence > sessions[index].lastAppliedSequence
-            || sessions[index].sequencesDelayedInWaitQueue.contains(sequence)
+        return sequence <= sessionProgress[index].highestProposedSequence ?? sessionProgress[index].lastProposedSequence
+            && sequence > sessionProgress[index].lastAppliedSequence
+            || sessionProgress[index].sequencesDelayedInWaitQueue.contains(sequence)
     }
 
     /// Whether a command may be proposed now, given the sequence number of its predecessor in the session (0 if it has none). The
     /// predecessor has to be the command that was proposed last, or still be in flight.
     package mutating func mayPropose(after previous: UInt64, in session: SessionID) -> Bool {
         guard previous != 0, let index = progressIndex(of: session) else { return previous == 0 }
-        return sessions[index].lastProposedSequence == previous || isInFlight(previous, of: session)
+        return sessionProgress[index].lastProposedSequence == previous || isInFlight(previous, of: session)
     }
 
     package mutating func recordProposed(_ sequence: UInt64, of session: SessionID) {
         invariant(ballot != nil, "commands are proposed under a ballot")
         if progressIndex(of: session) == nil {
-            if sessions.count >= pruneThreshold { forgetIdleSessions() }
-            progressIndexBySession[session] = sessions.count
-            sessions.append(SessionProgress())
-            invariant(progressIndexBySession.count == sessions.count, "each session has one position")
+            if sessionProgress.count >= sessionCountToPruneAt { forgetIdleSessions() }
+            progressIndexBySession[session] = sessionProgress.count
+            sessionProgress.append(SessionProgress())
+            invariant(progressIndexBySession.count == sessionProgress.count, "each session has one position")
         }
         updateProgress(session) { progress in
             progress.lastProposedSequence = sequence
@@ -79,15 +79,15 @@ package struct SessionOrder {
     /// Forgets the sessions without a command in flight, since nothing tells a leader that a session has ended. If one of them is still
     /// used, its next command is refused, and its node sends it again without a predecessor, as after an election.
     private mutating func forgetIdleSessions() {
-        let kept = progressIndexBySession.filter { sessions[$0.value].hasCommandsInFlight }.sorted { $0.value < $1.value }
-        sessions = kept.map { sessions[$0.value] }
+        let kept = progressIndexBySession.filter { sessionProgress[$0.value].hasCommandsInFlight }.sorted { $0.value < $1.value }
+        sessionProgress = kept.map { sessionProgress[$0.value] }
         progressIndexBySession = Dictionary(uniqueKeysWithValues: kept.enumerated().map { ($1.key, $0) })
         cachedIndexLookup = nil
-        pruneThreshold = kept.count + Sessions.sessionsMax
+        sessionCountToPruneAt = kept.count + Sessions.sessionsMax
     }
 
     private mutating func updateProgress(_ session: SessionID, _ body: (inout SessionProgress) -> Void) {
-        if let index = progressIndex(of: session) { body(&sessions[index]) }
+        if let index = progressIndex(of: session) { body(&sessionProgress[index]) }
     }
 
     mutating func recordEnteredWaitQueue(_ id: CommandID) {

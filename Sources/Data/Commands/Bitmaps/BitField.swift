@@ -25,9 +25,9 @@ struct BitField: Hashable, Sendable {
     }
 
     /// The shortest value that holds the whole field, in bytes.
-    var byteCountNeeded: Int { (end + 7) / 8 }
+    var byteCountNeeded: Int { (endBit + 7) / 8 }
 
-    private var end: Int { Int(offset) + Int(width) }
+    private var endBit: Int { Int(offset) + Int(width) }
 
     /// Reads the field. Bits past the end of the value are 0.
     func number(in value: StringValue) -> Int64 {
@@ -57,7 +57,7 @@ struct BitField: Hashable, Sendable {
     /// The bits of the field that are in one byte of the value.
     private func bitsInByte(at index: Int) -> (width: Int, shift: Int, mask: UInt8) {
         let first = max(Int(offset), index * 8)
-        let last = min(end, index * 8 + 8)
+        let last = min(endBit, index * 8 + 8)
         return (last - first, index * 8 + 8 - last, 0xFF >> (8 - (last - first)))
     }
 

@@ -79,7 +79,7 @@ struct ChangeBits: WriteOperation {
 
     func events(for key: Key) -> [KeyEvent] { [.string("setbit")] }
 
-    func text(_ quoted: Quoting) -> String {
+    func text(_ quoted: KeyQuoter) -> String {
         let rest = operations.count > 4 ? " … (\(operations.count) operations)" : ""
         return "BITFIELD \(quoted(key))\(operations.prefix(4).map(\.text).joined())\(rest)"
     }
@@ -145,7 +145,7 @@ struct CombineBits: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
-    func text(_ quoted: Quoting) -> String { "BITOP \("\(operation)".uppercased()) \(quoted(destination)) \(quoted(sources))" }
+    func text(_ quoted: KeyQuoter) -> String { "BITOP \("\(operation)".uppercased()) \(quoted(destination)) \(quoted(sources))" }
 
     var redisCommand: CommandText {
         let name: CommandText =

@@ -10,7 +10,7 @@ package final class AnyWrite: Sendable {
     package let hasTTL: Bool
     package let hasKeyPatterns: Bool
     package let isFlush: Bool
-    package let isShort: Bool
+    package let isBatchable: Bool
     package let mayAnswerManyElements: Bool
     package let hasProcedureFallback: Bool
 
@@ -22,7 +22,7 @@ package final class AnyWrite: Sendable {
         hasTTL = summary.hasTTL
         hasKeyPatterns = operation.hasKeyPatterns
         isFlush = operation.isFlush
-        isShort = operation.isShort
+        isBatchable = operation.isBatchable
         mayAnswerManyElements = operation.mayAnswerManyElements
         hasProcedureFallback = operation.hasProcedureFallback
     }
@@ -38,7 +38,7 @@ package final class AnyWrite: Sendable {
 }
 
 extension WriteOperation {
-    package var erased: AnyWrite { AnyWrite(self, summary) }
+    package var typeErased: AnyWrite { AnyWrite(self, summary) }
 
     package func writeRest(to writer: inout ByteWriter) {
         if code.isCollection { writer.write(code.number) }
@@ -46,6 +46,6 @@ extension WriteOperation {
     }
 
     package func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> AnyWrite {
-        try decoded(from: &reader, firstKey: key).erased
+        try decoded(from: &reader, firstKey: key).typeErased
     }
 }

@@ -89,7 +89,7 @@ package struct CommandDescription: Sendable {
         self.categories = all
     }
 
-    package func takes(_ argumentCount: Int) -> Bool { arity >= 0 ? argumentCount == arity : argumentCount >= -arity }
+    package func acceptsArgumentCount(_ argumentCount: Int) -> Bool { arity >= 0 ? argumentCount == arity : argumentCount >= -arity }
 }
 
 extension CommandDescription.Group {

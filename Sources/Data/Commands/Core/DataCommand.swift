@@ -47,7 +47,7 @@ package enum ParsedCommand: Sendable {
     /// An immediate reply that involves no shard.
     case reply(Reply)
 
-    static func write(_ operation: some WriteOperation, _ form: ReplyForm) -> ParsedCommand { .write(operation.erased, form) }
+    static func write(_ operation: some WriteOperation, _ form: ReplyForm) -> ParsedCommand { .write(operation.typeErased, form) }
 
     package var operation: (any DataOperation)? {
         switch self {

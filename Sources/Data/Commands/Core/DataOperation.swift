@@ -43,13 +43,13 @@ package protocol ReadOperation: DataOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome
 
     /// This read, adjusted to how it must behave when a script calls it.
-    var inScript: Self { get }
+    var scriptVariant: Self { get }
 
     /// Whether the read's CPU time is roughly proportional to its operands and to the bytes that it reads. Only such a read may run on the
     /// event loop, where a byte budget bounds its time.
-    var isLinear: Bool { get }
+    var hasLinearCost: Bool { get }
     /// Whether the read is too much work for the table's thread, judging by its operands alone.
-    var isLong: Bool { get }
+    var isExpensive: Bool { get }
 }
 
 /// An operation that goes through the log. All replicas must get the same result, so it uses only its operands, the rows and the context.
@@ -66,13 +66,13 @@ package protocol WriteOperation: DataOperation {
     /// Whether the write only adds elements, so that its key exists from the first step on.
     var onlyAdds: Bool { get }
     /// The type-erased form in which the write is passed around.
-    var erased: AnyWrite { get }
+    var typeErased: AnyWrite { get }
     /// Encodes the rest of the log entry, after the kind byte and the first key, which the caller has written.
     func writeRest(to writer: inout ByteWriter)
     /// Decodes what `writeRest` encoded. It is called on one of the `variants`.
     func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> AnyWrite
     /// This write as a `ComputedWrite`, or nil. It avoids a dynamic cast, which would search the program's conformances.
-    var computed: (any ComputedWrite)? { get }
+    var asComputedWrite: (any ComputedWrite)? { get }
 
     /// The keyspace notifications for a key that the operation wrote.
     func events(for key: Key) -> [KeyEvent]
@@ -97,19 +97,19 @@ package protocol WriteOperation: DataOperation {
     /// Whether the write may be batched with others in one log entry. It must have one key, and its work and answer must be bounded by its
     /// operands. Existing logs may hold such entries, so this must never change to false for an operation, and may change to true only with
     /// a new feature level.
-    var isShort: Bool { get }
+    var isBatchable: Bool { get }
 
     /// The key of the string that the write changes, if the write takes only microseconds with that key in memory; otherwise nil.
     var inlineKey: Key? { get }
 
     /// Returns a write that puts back what `outcome` popped, for a blocked client that disconnected in the meantime.
-    func undoing(_ outcome: Outcome) -> (any WriteOperation)?
+    func compensatingWrite(_ outcome: Outcome) -> (any WriteOperation)?
 
     /// The equivalent Redis command, as a client would send it after selecting the keys' database. `decree sql` shows it.
     var redisCommand: CommandText { get }
 
     /// The text that `decree inspect` shows for the write.
-    func text(_ quoted: Quoting) -> String
+    func text(_ quoted: KeyQuoter) -> String
 }
 
 /// A write whose result can be computed first, and then stored by simpler writes of feature level 2. A procedure logs those simpler writes.
@@ -140,10 +140,10 @@ package struct OperationCode: Sendable {
     /// Whether the leader adds the shard's current time to the log entry.
     package let hasTime: Bool
     /// Whether the write may be split into steps. If so, the leader gives its entry a work limit, from feature level 3 on.
-    package let takesSteps: Bool
+    package let mayRunInSteps: Bool
     /// The steps by which the ledger's SQL view `log_writes` decodes the operands. Needed only for an operation that no migration describes
     /// (`migrations/ledger/V0006_log_writes.sql`).
-    package var viewSteps: StaticString = ""
+    package var sqlViewLayout: StaticString = ""
     /// Whether the operation holds its strings as `PackedStrings`. This does not affect the encoding.
     var packsStrings: Bool = false
 
@@ -151,15 +151,16 @@ package struct OperationCode: Sendable {
 
     /// A code whose operands are encoded in the order in which `operands` visits them.
     static func kind(
-        _ number: UInt8, level: UInt16 = 2, hasTime: Bool = false, takesSteps: Bool = false, viewSteps: StaticString = ""
+        _ number: UInt8, level: UInt16 = 2, hasTime: Bool = false, mayRunInSteps: Bool = false, sqlViewLayout: StaticString = ""
     ) -> OperationCode {
-        OperationCode(number: number, isCollection: false, level: level, hasTime: hasTime, takesSteps: takesSteps, viewSteps: viewSteps)
+        OperationCode(
+            number: number, isCollection: false, level: level, hasTime: hasTime, mayRunInSteps: mayRunInSteps, sqlViewLayout: sqlViewLayout)
     }
 
     /// A code whose operands are encoded as three lists: keys, numbers, and other strings. The ledger's views can read this layout without
     /// knowing the operation, so new single-key operations use it.
     static func collection(_ number: UInt8, level: UInt16 = 2, packsStrings: Bool = false) -> OperationCode {
-        OperationCode(number: number, isCollection: true, level: level, hasTime: true, takesSteps: true, packsStrings: packsStrings)
+        OperationCode(number: number, isCollection: true, level: level, hasTime: true, mayRunInSteps: true, packsStrings: packsStrings)
     }
 }
 
@@ -181,7 +182,7 @@ package struct OperationContext {
     package var budget: AnswerBudget = .unlimited
 
     /// Whether the rules of feature level 4 or later apply. If not, the result must match that of release 0.3.0.
-    var isAtLeastLevel4: Bool { rules >= .fourth }
+    var isAtLeastLevel4: Bool { rules >= .level4 }
 
     package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isBelowLevel3: Bool, rules: EntryRules, answerBytesMax: Int) {
         self.slot = slot
@@ -194,7 +195,7 @@ package struct OperationContext {
 }
 
 /// Quotes keys and values for display in a line of text.
-package struct Quoting {
+package struct KeyQuoter {
     private let quote: (Bytes) -> String
     private let countMax: Int
 
@@ -226,16 +227,16 @@ extension DataOperation {
 }
 
 extension ReadOperation {
-    package var inScript: Self { self }
+    package var scriptVariant: Self { self }
     package var hasShortAnswer: Bool { false }
-    package var isLinear: Bool { true }
-    package var isLong: Bool { false }
+    package var hasLinearCost: Bool { true }
+    package var isExpensive: Bool { false }
 }
 
 extension WriteOperation {
     /// Removing a collection's last element deletes its key, so the operation's own event is followed by `del`.
     package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
-    package var computed: (any ComputedWrite)? { nil }
+    package var asComputedWrite: (any ComputedWrite)? { nil }
     package var onlyRemoves: Bool { false }
     package var changedHashKey: Key? { nil }
     package var onlyAdds: Bool { false }
@@ -243,9 +244,9 @@ extension WriteOperation {
     package var mayAnswerManyElements: Bool { false }
     package var hasSameEffectInSteps: Bool { true }
     package var isFlush: Bool { false }
-    package var isShort: Bool { false }
+    package var isBatchable: Bool { false }
     package var inlineKey: Key? { nil }
-    package func undoing(_ outcome: Outcome) -> (any WriteOperation)? { nil }
+    package func compensatingWrite(_ outcome: Outcome) -> (any WriteOperation)? { nil }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         try apply(to: &rows, in: context)
@@ -253,18 +254,18 @@ extension WriteOperation {
 
     /// Returns the keyspace notifications of this write, applied at `time`. A hash field that has expired by then gets a different event.
     package func events(of key: Key, isRemoved: Bool, at time: UInt64) -> [KeyEvent] {
-        let write = changedHashKey == nil ? self : anchored(at: time, zeroingPast: true)
+        let write = changedHashKey == nil ? self : withAbsoluteExpiry(at: time, zeroingPast: true)
         return isRemoved ? write.events(forRemoved: key) : write.events(for: key)
     }
 
-    package func text(_ quoted: Quoting) -> String {
+    package func text(_ quoted: KeyQuoter) -> String {
         let lists = keysAndStrings()
         return "\(name) \(quoted(lists.keys))" + (lists.strings.isEmpty ? "" : " " + quoted(lists.strings))
     }
 }
 
 extension ComputedWrite {
-    package var computed: (any ComputedWrite)? { self }
+    package var asComputedWrite: (any ComputedWrite)? { self }
     package var mayReplaceEffects: Bool { false }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {

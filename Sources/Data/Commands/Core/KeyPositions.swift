@@ -9,15 +9,15 @@ package struct KeyPositions: Hashable, Sendable {
         package let step: Int
         package let access: [Access]
         /// Whether the argument at `first` is a key count (`numkeys`), followed by that many keys.
-        package var isCounted: Bool = false
+        package var hasKeyCount: Bool = false
         /// Whether the keys are the first half of the arguments after the word `STREAMS`, as in `XREAD`.
-        package var isAfterStreams: Bool = false
+        package var followsStreamsKeyword: Bool = false
     }
 
     package let runs: [Run]
 
     // The ranges at fixed positions. Clients learn of the other keys from the `movablekeys` flag and the key specifications.
-    private var fixedRuns: [Run] { runs.filter { !$0.isCounted && !$0.isAfterStreams } }
+    private var fixedRuns: [Run] { runs.filter { !$0.hasKeyCount && !$0.followsStreamsKeyword } }
     package var first: Int { fixedRuns.first?.first ?? 0 }
     package var last: Int { fixedRuns.last?.last ?? 0 }
     package var step: Int { fixedRuns.first?.step ?? 0 }
@@ -32,7 +32,7 @@ package struct KeyPositions: Hashable, Sendable {
     }
 
     package static func counted(at position: Int, step: Int = 1, _ access: Access...) -> KeyPositions {
-        KeyPositions(runs: [Run(first: position, last: 0, step: step, access: access, isCounted: true)])
+        KeyPositions(runs: [Run(first: position, last: 0, step: step, access: access, hasKeyCount: true)])
     }
 
     static func + (left: KeyPositions, right: KeyPositions) -> KeyPositions { KeyPositions(runs: left.runs + right.runs) }
@@ -40,15 +40,15 @@ package struct KeyPositions: Hashable, Sendable {
     // Common access patterns for a command with one key.
 
     /// Reads only the key's size, or whether it has an element. As in Redis, that needs no ACL read permission.
-    static let inspects: KeyPositions = .one(.readOnly)
+    static let inspectsKey: KeyPositions = .one(.readOnly)
     static let reads: KeyPositions = .one(.readOnly, .access)
-    static let inserts: KeyPositions = .one(.readWrite, .insert)
-    static let updates: KeyPositions = .one(.readWrite, .update)
-    static let deletes: KeyPositions = .one(.readWrite, .delete)
+    static let insertsIntoKey: KeyPositions = .one(.readWrite, .insert)
+    static let updatesKey: KeyPositions = .one(.readWrite, .update)
+    static let deletesFromKey: KeyPositions = .one(.readWrite, .delete)
     static let readsAndUpdates: KeyPositions = .one(.readWrite, .access, .update)
     static let readsAndDeletes: KeyPositions = .one(.readWrite, .access, .delete)
     /// Moves an element from the first key to the second.
-    static let moves: KeyPositions = readsAndDeletes + .run(2, 2, [.readWrite, .insert])
+    static let movesElement: KeyPositions = readsAndDeletes + .run(2, 2, [.readWrite, .insert])
 }
 
 extension [CommandDescription.Flag] {

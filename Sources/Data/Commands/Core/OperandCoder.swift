@@ -15,7 +15,7 @@ package struct OperandCoder {
         /// `assignDecoded` assigns the decoded items to the operands.
         case count, writeKeys, writeNumbers, writeStrings, assignDecoded
         case collect, summarize, findKeyUses
-        case anchor(time: UInt64, zeroesPast: Bool)
+        case makeExpiryAbsolute(time: UInt64, zeroesPast: Bool)
     }
 
     /// The keys and strings that are collected from the operands, or that decoding assigns to them.
@@ -64,7 +64,7 @@ package struct OperandCoder {
             byteCount += key.count + 3
             if firstKey == nil { firstKey = key } else if lists?.keys.append(key) == nil { lists = Lists(keys: [key]) }
         case .findKeyUses: lists?.uses.append(KeyUse(key: key, access: access))
-        case .anchor, .writeNumbers, .writeStrings: break
+        case .makeExpiryAbsolute, .writeNumbers, .writeStrings: break
         }
     }
 
@@ -86,7 +86,7 @@ package struct OperandCoder {
         case .collect: lists?.strings.append(bytes)
         case .assignDecoded: bytes = unwrapOrFail(lists?.strings.next(&itemCounts.strings)) ?? bytes
         case .summarize: byteCount += bytes.count + 3
-        case .writeKeys, .writeNumbers, .findKeyUses, .anchor: break
+        case .writeKeys, .writeNumbers, .findKeyUses, .makeExpiryAbsolute: break
         }
     }
 
@@ -98,7 +98,7 @@ package struct OperandCoder {
         case .write, .read: list(&all, []) { $0.string(&$1) }
         case .count: itemCounts.strings += all.count
         case .writeStrings: for bytes in all { writer?.write(counted: bytes) }
-        case .writeKeys, .writeNumbers, .findKeyUses, .anchor: break
+        case .writeKeys, .writeNumbers, .findKeyUses, .makeExpiryAbsolute: break
         }
     }
 
@@ -112,7 +112,7 @@ package struct OperandCoder {
             guard var own = writer.take() else { return }
             all.write(to: &own)
             writer = own
-        case .count, .writeKeys, .writeNumbers, .write, .read, .findKeyUses, .anchor: break
+        case .count, .writeKeys, .writeNumbers, .write, .read, .findKeyUses, .makeExpiryAbsolute: break
         }
     }
 
@@ -133,7 +133,7 @@ package struct OperandCoder {
             let wide = try? reader.read(Int64.self)
             number = unwrapOrFail(wide.flatMap { Number.bitWidth == 64 ? Number(truncatingIfNeeded: $0) : Number(exactly: $0) }) ?? 0
         case .summarize: byteCount += isCollection ? 8 : Number.bitWidth / 8
-        case .collect, .writeKeys, .writeStrings, .findKeyUses, .anchor: break
+        case .collect, .writeKeys, .writeStrings, .findKeyUses, .makeExpiryAbsolute: break
         }
     }
 
@@ -144,7 +144,7 @@ package struct OperandCoder {
         case .writeNumbers: for number in all { writer?.write(number) }
         case .assignDecoded: all = (0..<reader.remaining / 8).map { _ in (try? reader.read(Int64.self)) ?? 0 }
         case .summarize: byteCount += 8 * all.count
-        case .collect, .writeKeys, .writeStrings, .write, .read, .findKeyUses, .anchor: break
+        case .collect, .writeKeys, .writeStrings, .write, .read, .findKeyUses, .makeExpiryAbsolute: break
         }
     }
 
@@ -170,8 +170,8 @@ package struct OperandCoder {
     /// The collection layout always has the i64.
     mutating func timeToLive(_ timeToLive: inout TimeToLive) {
         hasTTL = true
-        if case .anchor(let time, let zeroesPast) = task {
-            timeToLive = zeroesPast && timeToLive.expiry(at: time) == nil ? .until(0) : timeToLive.anchored(at: time)
+        if case .makeExpiryAbsolute(let time, let zeroesPast) = task {
+            timeToLive = zeroesPast && timeToLive.expiry(at: time) == nil ? .until(0) : timeToLive.withAbsoluteExpiry(at: time)
         }
         var (form, amount): (UInt8, Int64) =
             switch timeToLive {
@@ -320,9 +320,9 @@ extension DataOperation {
 
     /// Returns a copy with relative TTLs converted to times since 1970, so that it has the same effect whenever it is applied. With
     /// `zeroingPast`, a time that has passed becomes 0.
-    package func anchored(at time: UInt64, zeroingPast: Bool = false) -> Self {
+    package func withAbsoluteExpiry(at time: UInt64, zeroingPast: Bool = false) -> Self {
         var copy = self
-        var coder = OperandCoder(.anchor(time: time, zeroesPast: zeroingPast), code)
+        var coder = OperandCoder(.makeExpiryAbsolute(time: time, zeroesPast: zeroingPast), code)
         copy.operands(&coder)
         return copy
     }

@@ -149,12 +149,12 @@ extension Outcome: ByteForm {
                 try reader.readList { (item) throws(CodingError) in try item.readFlag("an optional number") ? item.read() : nil })
         case .transaction:
             let isApplied = try reader.readFlag("whether a transaction was applied")
-            self = .transaction(isApplied ? try Self.parts(from: &reader, depth: depth) : nil)
-        case .items: self = .items(try Self.parts(from: &reader, depth: depth))
+            self = .transaction(isApplied ? try Self.readNested(from: &reader, depth: depth) : nil)
+        case .items: self = .items(try Self.readNested(from: &reader, depth: depth))
         }
     }
 
-    private static func parts(from reader: inout ByteReader, depth: Int) throws(CodingError) -> [Outcome] {
+    private static func readNested(from reader: inout ByteReader, depth: Int) throws(CodingError) -> [Outcome] {
         // Limit the depth, so that a forged answer can't overflow the stack.
         guard depth < depthMax else { throw .malformed("answers in answers") }
         return try reader.readList { (reader) throws(CodingError) in

@@ -20,8 +20,8 @@ package struct RequestKeys {
     /// the parsed operation. If parsing fails, the description's key positions are used: such a request never runs anyway.
     package init(_ description: CommandDescription, _ command: DataCommand?, _ arguments: Arguments) {
         let runs = description.keys.runs.filter { !$0.access.contains(.notKey) }
-        let isVariable = runs.contains { $0.access.contains(.variable) || $0.isAfterStreams }
-        let dependsOnOptions = isVariable || description.flags.contains(.movableKeys) && !runs.contains(where: \.isCounted)
+        let isVariable = runs.contains { $0.access.contains(.variable) || $0.followsStreamsKeyword }
+        let dependsOnOptions = isVariable || description.flags.contains(.movableKeys) && !runs.contains(where: \.hasKeyCount)
         let operation = dependsOnOptions ? command.flatMap { try? CommandParser.unlimited.parse($0, arguments, in: .first).operation } : nil
         if !isVariable || operation == nil {
             for run in runs {
@@ -32,7 +32,7 @@ package struct RequestKeys {
         guard let operation else { return }
         patterns = operation.keyPatterns.filter { $0.contains(UInt8(ascii: "*")) }
         // As in Redis, `XREADGROUP` needs only read permission.
-        let streams = runs.first(where: \.isAfterStreams)
+        let streams = runs.first(where: \.followsStreamsKeyword)
         let fixed = uses
         uses += operation.keyUses.map { KeyUse(key: Database.name(of: $0.key), access: streams?.permissions ?? $0.access) }
             .filter { !fixed.contains($0) }
@@ -41,11 +41,11 @@ package struct RequestKeys {
 
 extension KeyPositions.Run {
     fileprivate func indexes(in arguments: Arguments) -> [Int] {
-        if isAfterStreams {
+        if followsStreamsKeyword {
             let first = (1..<arguments.count).first { arguments.isWord($0, "STREAMS") }.map { $0 + 1 } ?? arguments.count
             return Array(first..<first + (arguments.count - first) / 2)
         }
-        guard isCounted else {
+        guard hasKeyCount else {
             return Array(stride(from: first, through: last < 0 ? arguments.count + last : min(last, arguments.count - 1), by: step))
         }
         let count = Int(clamping: arguments.count > first ? arguments.integer(first) ?? 0 : 0)

@@ -23,7 +23,7 @@ package enum TimeToLive: Hashable, Sendable {
     }
 
     /// Converts a relative TTL to a time since 1970, for a command that runs at `time`.
-    func anchored(at time: UInt64) -> TimeToLive {
+    func withAbsoluteExpiry(at time: UInt64) -> TimeToLive {
         guard case .milliseconds(let span) = self else { return self }
         let (sum, overflows) = Int64(clamping: time).addingReportingOverflow(span)
         return .until(overflows ? .max : sum)

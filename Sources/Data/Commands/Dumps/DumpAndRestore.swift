@@ -27,15 +27,17 @@ struct Dump: ReadOperation {
         case nil: return .value(nil)
         case .string(let value)?: return .value(value.bytes)
         case .collection(let collection)?:
-            guard let flat = try flattened(collection, rows, context) else { return .failed(.answersTooLarge) }
+            guard let flat = try readFlatCollection(collection, rows, context) else { return .failed(.answersTooLarge) }
             return .items([.integer(Int64(flat.kind.rawValue))] + flat.parts)
         }
     }
 
     /// Reads a whole collection. Returns nil if it is too large for an answer.
-    private func flattened(_ collection: Collection, _ rows: some ReadableRows, _ context: OperationContext) throws -> FlatCollection<
-        [Bytes]
-    >? {
+    private func readFlatCollection(_ collection: Collection, _ rows: some ReadableRows, _ context: OperationContext) throws
+        -> FlatCollection<
+            [Bytes]
+        >?
+    {
         let read: any ReadOperation
         switch collection.kind {
         case .stream: return try rows.wholeStream(collection, context.rules).map(FlatCollection.init)

@@ -63,10 +63,10 @@ extension FlatCollection {
     /// Whether the numbers and strings form a valid collection. This is cheaper than building `value` to find out.
     var isValid: Bool {
         var reader = FlatStreamReader<Strings.SubSequence>(numbers: numbers[...], strings: strings[...])
-        return kind == .stream ? (try? reader.validateStream()) == true : countsMatch && !strings.isEmpty
+        return kind == .stream ? (try? reader.validateStream()) == true : hasMatchingCounts && !strings.isEmpty
     }
 
-    private var countsMatch: Bool {
+    private var hasMatchingCounts: Bool {
         switch kind {
         case .set, .list, .stream: true
         case .sortedSet: numbers.count == strings.count
@@ -76,7 +76,7 @@ extension FlatCollection {
 
     /// The decoded value. Nil if numbers or strings are missing, which is possible since they may come from another node.
     var value: RDBValue? {
-        guard countsMatch else { return nil }
+        guard hasMatchingCounts else { return nil }
         switch kind {
         case .set: return .set(Array(strings))
         case .list: return .list(Array(strings))

@@ -16,15 +16,15 @@ struct MemberCursor {
     let hash: UInt64
     /// Whether the cursor is a bucket, and not a full hash. A scan that began with full hashes keeps them: an older node restarts the scan
     /// when given a bucket, so a scan that alternated between old and new nodes would never end.
-    private let isBucket: Bool
+    private let usesBuckets: Bool
 
     init(_ number: UInt64) {
-        isBucket = number < Self.bucketCount
-        hash = isBucket ? number << Self.bucketShift : number
+        usesBuckets = number < Self.bucketCount
+        hash = usesBuckets ? number << Self.bucketShift : number
     }
 
     /// Returns how many members the shard must examine, so that about `count` remain after the last bucket is dropped.
-    func memberCount(for count: Int64) -> Int64 { isBucket ? min(max(count, Self.pageSizeMin), .max - 1) + 1 : count }
+    func memberCount(for count: Int64) -> Int64 { usesBuckets ? min(max(count, Self.pageSizeMin), .max - 1) + 1 : count }
 
     /// Returns the reply form. It defers the page's last bucket to the next page, since the shard may have stopped within that bucket.
     func form(itemsPerMember: Int) -> ReplyForm {
@@ -32,7 +32,7 @@ struct MemberCursor {
             guard case .page(let next, var items) = outcome else { return nil }
             guard next != 0 else { return ReplyForm.page.reply(to: outcome) }
             let bucket = (next - 1) >> Self.bucketShift
-            guard isBucket, bucket > hash >> Self.bucketShift else {
+            guard usesBuckets, bucket > hash >> Self.bucketShift else {
                 // The whole page lies in one bucket, so only a full hash can advance the scan. Fail if that hash is small enough to be
                 // mistaken for a bucket.
                 return next >= Self.bucketCount

@@ -16,14 +16,14 @@ struct MemberOrder {
 
     /// Returns the index of a member's entry, or where to insert it. It reads elements only if other entries have the same hash prefix.
     func index(of subkey: Bytes, isNew: Bool, in collection: Collection, _ rows: some ReadableRows) throws -> Int {
-        let wanted = Self.prefix(of: subkey)
+        let wanted = Self.hashPrefix(of: subkey)
         var first = 0
         var end = count
         while first < end {
             let middle = (first + end) / 2
-            if prefix(at: middle) < wanted { first = middle + 1 } else { end = middle }
+            if hashPrefix(at: middle) < wanted { first = middle + 1 } else { end = middle }
         }
-        while end < count, prefix(at: end) == wanted { end += 1 }
+        while end < count, hashPrefix(at: end) == wanted { end += 1 }
         let otherCount = end - first - (isNew ? 0 : 1)
         guard otherCount > 0 else { return first }
         let before = ElementRange(from: MemberSubkey.from(UInt64(wanted) << Self.prefixShift), to: subkey)
@@ -31,7 +31,7 @@ struct MemberOrder {
     }
 
     mutating func insert(_ subkey: Bytes, at index: Int, position: Int) {
-        let number = Self.prefix(of: subkey) << 10 | position
+        let number = Self.hashPrefix(of: subkey) << 10 | position
         var entry: UInt64 = 0
         for place in 0..<Self.entryBytes { entry = entry << 8 | UInt64(Self.digit(number >> (5 * place))) }
         // Reserve the exact size: a doubled capacity would be too large for the allocator's fast path.
@@ -71,7 +71,7 @@ struct MemberOrder {
         return true
     }
 
-    private func prefix(at index: Int) -> Int {
+    private func hashPrefix(at index: Int) -> Int {
         let offset = index * Self.entryBytes
         return Self.twoDigitNumber(text[offset], text[offset + 1]) << 5 | Self.digitValue(text[offset + 2])
     }
@@ -80,7 +80,7 @@ struct MemberOrder {
         Self.twoDigitNumber(text[index * Self.entryBytes + 3], text[index * Self.entryBytes + 4])
     }
 
-    private static func prefix(of subkey: Bytes) -> Int { Int(MemberSubkey.hash(at: subkey) >> prefixShift) }
+    private static func hashPrefix(of subkey: Bytes) -> Int { Int(MemberSubkey.hash(at: subkey) >> prefixShift) }
     private static func digit(_ value: Int) -> UInt8 { UInt8(ascii: "0") &+ UInt8(value & 31) }
     private static func digitValue(_ digit: UInt8) -> Int { Int((digit &- UInt8(ascii: "0")) & 31) }
     private static func twoDigitNumber(_ high: UInt8, _ low: UInt8) -> Int { digitValue(high) << 5 | digitValue(low) }

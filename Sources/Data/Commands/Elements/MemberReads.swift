@@ -17,7 +17,7 @@ struct Count: ReadOperation {
     private static func command(
         _ name: String, _ kind: Collection.Kind, _ group: CommandDescription.Group, since: String, _ summary: String
     ) -> DataCommand {
-        DataCommand(name, arity: 2, .fastRead, keys: .inspects, group, since: since, summary) {
+        DataCommand(name, arity: 2, .fastRead, keys: .inspectsKey, group, since: since, summary) {
             .read(Count(key: try $0.key(1), kind: kind), .integer)
         }
     }
@@ -75,7 +75,7 @@ struct MemberScan: ReadOperation {
     }
 
     var code: OperationCode { .collection(2) }
-    var isLinear: Bool { pattern == nil }
+    var hasLinearCost: Bool { pattern == nil }
     private var hasValues: Bool { !omitsValues && kind != .set }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -162,8 +162,8 @@ struct RandomMembers: ReadOperation {
     }
 
     var code: OperationCode { .collection(3) }
-    var isLinear: Bool { count >= -64 }
-    var isLong: Bool { count < -16_384 }
+    var hasLinearCost: Bool { count >= -64 }
+    var isExpensive: Bool { count < -16_384 }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)

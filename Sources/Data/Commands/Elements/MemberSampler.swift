@@ -56,7 +56,7 @@ struct MemberSampler {
         guard count <= Outcome.bytesMax / 16 else { return nil }
         var budget = context.budget
         // With this many draws, read all members once. Otherwise each draw would read dozens of them.
-        if context.rules >= .fifth, isLargeFraction(count) { cachedMembers = try readAllMembers(from: rows, toDraw: count, budget) }
+        if context.rules >= .level5, isLargeFraction(count) { cachedMembers = try readAllMembers(from: rows, toDraw: count, budget) }
         var drawn: [Element] = []
         var byteCount = 0
         while drawn.count < count, let element = try drawOne(from: rows) {

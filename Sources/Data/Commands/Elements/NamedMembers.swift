@@ -15,7 +15,7 @@ struct GetMembers: ReadOperation {
             DataCommand(
                 "hmget", arity: -3, .fastRead, keys: .reads, .hash, since: "2.0.0", complexity: "O(N)", "Returns the values of fields."
             ) { try parse($0, .hash, .values) },
-            DataCommand("sismember", arity: 3, .fastRead, keys: .inspects, .set, since: "1.0.0", "Says whether a value is a member.") {
+            DataCommand("sismember", arity: 3, .fastRead, keys: .inspectsKey, .set, since: "1.0.0", "Says whether a value is a member.") {
                 try parse($0, .set, .firstInteger)
             },
             DataCommand(
@@ -67,13 +67,13 @@ struct RemoveMembers: WriteOperation {
     private static func command(
         _ name: String, _ kind: Collection.Kind, _ group: CommandDescription.Group, since: String, complexity: String, _ summary: String
     ) -> DataCommand {
-        DataCommand(name, arity: -3, .fastRemoval, keys: .deletes, group, since: since, complexity: complexity, summary) {
+        DataCommand(name, arity: -3, .fastRemoval, keys: .deletesFromKey, group, since: since, complexity: complexity, summary) {
             .write(RemoveMembers(key: try $0.key(1), kind: kind, members: try $0.values(from: 2)), .integer)
         }
     }
 
     var code: OperationCode { .collection(kind == .hash ? 11 : kind == .set ? 31 : 51) }
-    var isShort: Bool { true }
+    var isBatchable: Bool { true }
     var variants: [RemoveMembers] { [RemoveMembers(kind: .hash), RemoveMembers(kind: .set), RemoveMembers(kind: .sortedSet)] }
     var name: String { kind == .hash ? "hash remove" : kind == .set ? "set remove" : "sorted set remove" }
     var onlyRemoves: Bool { true }

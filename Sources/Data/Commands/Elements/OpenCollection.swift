@@ -135,30 +135,30 @@ extension ReadableRows {
 /// Reads a range of elements in bounded pages of growing size. Elements that were already read may be changed between pages.
 struct ElementPages {
     private let collection: UInt64
-    private var rest: ElementRange
+    private var remainingRange: ElementRange
     private var limit: Int
     private var isAtEnd = false
 
     static let firstPageSize = 32
     private static let pageSizeMax = 1024
     /// The approximate maximum size of a page in bytes. It is estimated from the size of the previous page's elements.
-    private static let bytesMax: Int = 4 << 20
+    private static let pageBytesMax: Int = 4 << 20
 
     init(_ range: ElementRange, of collection: Collection, expected: Int = firstPageSize) {
         limit = min(max(expected, 1), Self.pageSizeMax)
         self.collection = collection.id
-        rest = range
+        remainingRange = range
     }
 
     /// Returns the next page, or an empty array at the end.
     mutating func next(from rows: some ReadableRows) throws -> [Element] {
-        guard !isAtEnd, !rest.isEmpty else { return [] }
-        let page = try rows.elements(in: rest, of: collection, limit: limit)
+        guard !isAtEnd, !remainingRange.isEmpty else { return [] }
+        let page = try rows.elements(in: remainingRange, of: collection, limit: limit)
         isAtEnd = page.count < limit
         guard !isAtEnd, let last = page.last else { return page }
-        rest = rest.following(last.subkey)
+        remainingRange = remainingRange.following(last.subkey)
         let largest = page.reduce(1) { max($0, $1.subkey.count + $1.value.count) }
-        limit = min(2 * limit, Self.pageSizeMax, max(1, Self.bytesMax / largest))
+        limit = min(2 * limit, Self.pageSizeMax, max(1, Self.pageBytesMax / largest))
         return page
     }
 }

@@ -11,7 +11,7 @@ enum SmallCollection {
     /// The maximum length of a member or value in a collection that is still scanned in a single page.
     static let stringBytesMax: Int = 64
     /// The approximate number of bytes that a read may buffer in order to sort a collection.
-    fileprivate static let bytesMax: Int = 4 << 20
+    fileprivate static let sortBufferBytesMax: Int = 4 << 20
 
     static func countMax(of kind: Collection.Kind) -> Int { kind == .hash ? countMax : 128 }
 
@@ -60,7 +60,7 @@ extension ReadableRows {
         var members = try pages.next(from: self)
         if isOrdered, collection.count <= SmallCollection.countMax, collection.order != nil || collection.kind == .set {
             while members.count < collection.count,
-                members.reduce(0, { $0 + $1.subkey.count + $1.value.count }) <= SmallCollection.bytesMax,
+                members.reduce(0, { $0 + $1.subkey.count + $1.value.count }) <= SmallCollection.sortBufferBytesMax,
                 case let page = try pages.next(from: self), !page.isEmpty
             {
                 members += page

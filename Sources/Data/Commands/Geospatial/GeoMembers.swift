@@ -6,7 +6,7 @@ extension SortedSetAdd {
     static let geospatialCommands: [DataCommand] = [
         // `GEOADD key [NX | XX] [CH] longitude latitude member …`
         DataCommand(
-            "geoadd", arity: -5, .slowWrite, keys: .updates, .geo, since: "3.2.0", complexity: "O(log(N)) for each member",
+            "geoadd", arity: -5, .slowWrite, keys: .updatesKey, .geo, since: "3.2.0", complexity: "O(log(N)) for each member",
             "Adds members to a sorted set whose scores are their geographic positions."
         ) { request in
             var arguments = request.options(from: 2)

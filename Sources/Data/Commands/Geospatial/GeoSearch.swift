@@ -31,9 +31,9 @@ struct GeoSearch: ReadOperation {
     }
 
     var code: OperationCode { .collection(120, level: 3) }
-    var isLinear: Bool { false }
+    var hasLinearCost: Bool { false }
     var hasProcedureFallback: Bool { true }
-    var inScript: GeoSearch { GeoSearch(query: query) }
+    var scriptVariant: GeoSearch { GeoSearch(query: query) }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.number(&candidatesMax)

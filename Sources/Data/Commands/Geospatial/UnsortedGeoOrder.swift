@@ -9,7 +9,7 @@ struct UnsortedGeoOrder {
     private let cells: [Range<UInt64>]
 
     init(of area: GeoQuery.Area, around center: GeoPoint) {
-        let (radius, corners): (Double, [GeoPoint]) = Self.extent(of: area, around: center)
+        let (radius, corners): (Double, [GeoPoint]) = Self.radiusAndCorners(of: area, around: center)
         let fitting = (0..<32).count { radius * Double(1 << $0) < Self.halfEquatorMetres } - 1
         let nearPole = [66.0, 80.0].count { abs(center.latitude) > $0 }
         let estimate = GeoCell(of: center, bitsPerAxis: min(max(fitting - nearPole, 1), GeoCell.bitsPerAxisMax))
@@ -28,7 +28,7 @@ struct UnsortedGeoOrder {
     }
 
     /// The radius in metres, and the south-western and north-eastern corners of a bounding box.
-    private static func extent(of area: GeoQuery.Area, around center: GeoPoint) -> (radius: Double, corners: [GeoPoint]) {
+    private static func radiusAndCorners(of area: GeoQuery.Area, around center: GeoPoint) -> (radius: Double, corners: [GeoPoint]) {
         func corners(across: Double, up: Double) -> [GeoPoint] {
             let height = GeoPoint.degrees(up)
             let width = GeoPoint.degrees(across) / cos((abs(center.latitude) + height) * Double.pi / 180)

@@ -22,7 +22,7 @@ struct HashExpire: WriteOperation {
 
     /// `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field …`
     private static func command(_ name: String, _ unit: TimeUnit, _ summary: String) -> DataCommand {
-        DataCommand(name, arity: -6, .fastWrite, keys: .updates, .hash, since: "7.4.0", complexity: "O(N)", summary) { request in
+        DataCommand(name, arity: -6, .fastWrite, keys: .updatesKey, .hash, since: "7.4.0", complexity: "O(N)", summary) { request in
             let timeToLive = try request.timeToLive(2, unit)
             guard try request.integer(2) >= 0 else { throw RequestError("ERR invalid expire time, must be >= 0") }
             var options = request.options(from: 3)
@@ -76,7 +76,7 @@ struct HashPersist: WriteOperation {
     var fields: [Bytes] = []
 
     static let commands: [DataCommand] = .single(
-        "hpersist", arity: -5, .fastRemoval, keys: .updates, .hash, since: "7.4.0", complexity: "O(N)",
+        "hpersist", arity: -5, .fastRemoval, keys: .updatesKey, .hash, since: "7.4.0", complexity: "O(N)",
         "Lets fields live as long as their key."
     ) {
         let (key, fields) = try $0.keyAndFields(at: 2)
@@ -167,7 +167,8 @@ struct HashSetWithTTL: WriteOperation {
     /// `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT second | PXAT millisecond | KEEPTTL]`
     /// `FIELDS count field value …`
     static let commands: [DataCommand] = .single(
-        "hsetex", arity: -6, .fastWrite, keys: .updates, .hash, since: "8.0.0", complexity: "O(N)", "Sets fields, which expire at a time."
+        "hsetex", arity: -6, .fastWrite, keys: .updatesKey, .hash, since: "8.0.0", complexity: "O(N)",
+        "Sets fields, which expire at a time."
     ) {
         var set = HashSetWithTTL()
         var options = $0.options(from: 2)

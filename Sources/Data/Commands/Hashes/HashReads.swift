@@ -33,7 +33,7 @@ struct HashAll: ReadOperation {
         guard let hash = try rows.collection(of: key, .hash) else { return .values([]) }
         let due = try rows.expiredFields(of: hash)
         var answer = BoundedAnswer(expecting: Int(clamping: hash.count &* 2))
-        try rows.announceRead(elementCount: hash.count)
+        try rows.checkReadFitsLimit(elementCount: hash.count)
         if due.isEmpty, hash.count > SmallCollection.countMax,
             try rows.tryReadingInPlace(
                 MemberSubkey.all, of: hash.id,
@@ -62,10 +62,10 @@ struct HashInspect: ReadOperation {
     var answersLength: Bool = false
 
     static let commands: [DataCommand] = [
-        DataCommand("hexists", arity: 3, .fastRead, keys: .inspects, .hash, since: "2.0.0", "Says whether a field exists.") {
+        DataCommand("hexists", arity: 3, .fastRead, keys: .inspectsKey, .hash, since: "2.0.0", "Says whether a field exists.") {
             .read(HashInspect(key: try $0.key(1), field: try $0.value(2)), .integer)
         },
-        DataCommand("hstrlen", arity: 3, .fastRead, keys: .inspects, .hash, since: "3.2.0", "Returns the length of a field's value.") {
+        DataCommand("hstrlen", arity: 3, .fastRead, keys: .inspectsKey, .hash, since: "3.2.0", "Returns the length of a field's value.") {
             .read(HashInspect(key: try $0.key(1), field: try $0.value(2), answersLength: true), .integer)
         },
     ]

@@ -145,7 +145,7 @@ extension OpenCollection {
 
     fileprivate mutating func expireField(_ field: Element, in rows: inout some Rows) throws {
         try removeField(field, from: &rows)
-        rows.note(expired: ExpiredCounts(fields: 1))
+        rows.recordRemovals(expired: ExpiredCounts(fields: 1))
     }
 
     mutating func removeField(_ field: Element, from rows: inout some Rows) throws {

@@ -9,15 +9,15 @@ package struct HashSet: WriteOperation {
 
     package static let commands: [DataCommand] = [
         DataCommand(
-            "hset", arity: -4, .fastWrite, keys: .updates, .hash, since: "2.0.0", complexity: "O(N)",
+            "hset", arity: -4, .fastWrite, keys: .updatesKey, .hash, since: "2.0.0", complexity: "O(N)",
             "Sets fields of a hash, and returns how many are new."
         ) { .write(try parse($0), .integer) },
         DataCommand(
-            "hsetnx", arity: 4, .fastWrite, keys: .inserts, .hash, since: "2.0.0",
+            "hsetnx", arity: 4, .fastWrite, keys: .insertsIntoKey, .hash, since: "2.0.0",
             "Sets a field of a hash only when the field doesn't exist."
         ) { .write(try parse($0, onlyIfAbsent: true), .integer) },
         DataCommand(
-            "hmset", arity: -4, .fastWrite, keys: .updates, .hash, since: "2.0.0", complexity: "O(N)",
+            "hmset", arity: -4, .fastWrite, keys: .updatesKey, .hash, since: "2.0.0", complexity: "O(N)",
             "Sets fields of a hash. HSET is the newer name."
         ) { .write(try parse($0), .ok) },
     ]
@@ -29,7 +29,7 @@ package struct HashSet: WriteOperation {
     }
 
     package var code: OperationCode { .collection(10) }
-    package var isShort: Bool { true }
+    package var isBatchable: Bool { true }
     package var changedHashKey: Key? { key }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -107,7 +107,7 @@ package struct HashIncrement: WriteOperation {
     ) { .write(HashIncrement(key: try $0.key(1), amount: try $0.integer(3), field: try $0.value(2)), .integer) }
 
     package var code: OperationCode { .collection(12) }
-    package var isShort: Bool { true }
+    package var isBatchable: Bool { true }
     package var changedHashKey: Key? { key }
     package var hasShortAnswer: Bool { true }
 

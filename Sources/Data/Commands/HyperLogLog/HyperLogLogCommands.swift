@@ -7,7 +7,7 @@ struct HyperLogLogAdd: ComputedWrite {
     var elements: [Bytes] = []
 
     static let commands: [DataCommand] = .single(
-        "pfadd", arity: -2, .fastWrite, keys: .inserts, .hyperloglog, since: "2.8.9",
+        "pfadd", arity: -2, .fastWrite, keys: .insertsIntoKey, .hyperloglog, since: "2.8.9",
         "Adds elements to a HyperLogLog. Returns whether the estimate may have changed."
     ) {
         let elements = (2..<$0.count).map($0.bytes)
@@ -51,7 +51,7 @@ struct HyperLogLogCount: ReadOperation {
     ) { .read(HyperLogLogCount(keys: try $0.keys(from: 1)), .integer) }
 
     var code: OperationCode { .collection(131, level: 3) }
-    var isLinear: Bool { false }
+    var hasLinearCost: Bool { false }
     var needsProcedure: Bool { keys.count > HyperLogLog.mergedKeysMax }
     var hasProcedureFallback: Bool { true }
 

@@ -18,13 +18,14 @@ package struct Expire: WriteOperation {
         command("pexpire", .milliseconds, since: "2.6.0", "Sets a key's TTL in milliseconds."),
         command("expireat", .unixSeconds, since: "1.2.0", "Sets a key's expiry time, in seconds since 1970."),
         command("pexpireat", .unixMilliseconds, since: "2.6.0", "Sets a key's expiry time, in milliseconds since 1970."),
-        DataCommand("persist", arity: 2, [.write, .fast], keys: .updates, .generic, since: "2.2.0", "Lets a key live until it is deleted.")
-        { .write(Expire(key: try $0.key(1), .unlimited), .integer) },
+        DataCommand(
+            "persist", arity: 2, [.write, .fast], keys: .updatesKey, .generic, since: "2.2.0", "Lets a key live until it is deleted."
+        ) { .write(Expire(key: try $0.key(1), .unlimited), .integer) },
     ]
 
     /// `EXPIRE key seconds [NX | XX | GT | LT]`
     private static func command(_ name: String, _ unit: TimeUnit, since: String, _ summary: String) -> DataCommand {
-        DataCommand(name, arity: -3, [.write, .fast], keys: .updates, .generic, since: since, summary) {
+        DataCommand(name, arity: -3, [.write, .fast], keys: .updatesKey, .generic, since: since, summary) {
             let condition = try condition(of: $0)
             let timeToLive = try $0.timeToLive(2, unit)
             return .write(Expire(key: try $0.key(1), timeToLive, condition: condition), .integer)
@@ -54,7 +55,7 @@ package struct Expire: WriteOperation {
     }
 
     package var code: OperationCode { .kind(20, hasTime: true) }
-    package var isShort: Bool { true }
+    package var isBatchable: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -68,7 +69,7 @@ package struct Expire: WriteOperation {
             timeToLive != .unlimited || state.expiresAt != nil, let content = try rows.content(of: key, state, reading: 0)
         else { return .integer(0) }
         switch (content, expiry) {
-        case (_, nil): if try rows.remove(key) { rows.note(expired: ExpiredCounts(keys: 1)) }
+        case (_, nil): if try rows.remove(key) { rows.recordRemovals(expired: ExpiredCounts(keys: 1)) }
         case (.string(let value), let expiry?): try rows.put(key, value, expiry: expiry, slot: context.slot)
         case (.collection(let collection), let expiry?): try rows.put(key, collection, expiry: expiry, slot: context.slot)
         }
@@ -77,7 +78,7 @@ package struct Expire: WriteOperation {
 
     package func events(for key: Key) -> [KeyEvent] { [.generic(timeToLive == .unlimited ? "persist" : "expire")] }
 
-    package func text(_ quoted: Quoting) -> String {
+    package func text(_ quoted: KeyQuoter) -> String {
         let option =
             switch condition {
             case .always: ""
@@ -137,7 +138,7 @@ struct GetAndExpire: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { Expire(key: key, timeToLive).events(for: key) }
-    func text(_ quoted: Quoting) -> String { "GETEX \(quoted(key))\(timeToLive.optionText)" }
+    func text(_ quoted: KeyQuoter) -> String { "GETEX \(quoted(key))\(timeToLive.optionText)" }
 
     var redisCommand: CommandText { "GETEX \(key: key) \(timeToLive.commandWords(unlimited: "PERSIST"))" }
 }

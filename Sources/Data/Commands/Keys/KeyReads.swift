@@ -38,7 +38,7 @@ struct GetType: ReadOperation {
     var key: Key = []
 
     static let commands: [DataCommand] = .single(
-        "type", arity: 2, .fastRead, keys: .inspects, .generic, since: "1.0.0", "Returns the type of a key's value."
+        "type", arity: 2, .fastRead, keys: .inspectsKey, .generic, since: "1.0.0", "Returns the type of a key's value."
     ) { .read(GetType(key: try $0.key(1)), ReplyForm { if case .type(let name) = $0 { .simple(name ?? "none") } else { nil } }) }
 
     var code: OperationCode { .kind(5, level: 1) }
@@ -53,7 +53,7 @@ struct GetType: ReadOperation {
 /// `OBJECT ENCODING`. Returns the encoding that Redis would choose for a collection, or enough of a string's bytes to decide its encoding.
 struct GetEncoding: ReadOperation {
     /// The size limits up to which Redis keeps a collection as a listpack.
-    struct Listpack: Equatable {
+    struct ListpackLimits: Equatable {
         var entriesMax: Int64 = 0
         var valueBytesMax: Int64 = 0
 
@@ -68,10 +68,10 @@ struct GetEncoding: ReadOperation {
     var key: Key = []
     /// How many bytes of a string are needed to decide its encoding.
     var prefixLength: Int64 = embstrBytesMax + 1
-    var hash = Listpack()
+    var hash = ListpackLimits()
     var intsetEntriesMax: Int64 = 0
-    var set = Listpack()
-    var sortedSet = Listpack()
+    var set = ListpackLimits()
+    var sortedSet = ListpackLimits()
     /// The largest list that is a listpack, in elements. A negative value is a size instead: -1 means 4 KiB, -2 means 8 KiB, and so on.
     var listSizeMax: Int64 = 0
 
@@ -80,14 +80,14 @@ struct GetEncoding: ReadOperation {
         "Returns the encoding that Redis would choose for the value of a key."
     ) {
         let bounds = $0.encodings.values
-        func listpack(_ index: Int) -> Listpack { Listpack(entriesMax: bounds[index], valueBytesMax: bounds[index + 1]) }
+        func listpack(_ index: Int) -> ListpackLimits { ListpackLimits(entriesMax: bounds[index], valueBytesMax: bounds[index + 1]) }
         let read = GetEncoding(
             key: try $0.key(2), hash: listpack(0), intsetEntriesMax: bounds[2], set: listpack(3), sortedSet: listpack(5),
             listSizeMax: bounds[7])
-        return .read(read, form)
+        return .read(read, replyForm)
     }
 
-    private static let form = ReplyForm {
+    private static let replyForm = ReplyForm {
         switch $0 {
         case .type(let name?): .text(name)
         case .value(nil): .null
@@ -131,7 +131,7 @@ struct GetEncoding: ReadOperation {
                 return true
             }
         }
-        func fits(_ listpack: Listpack) -> Bool { count <= listpack.entriesMax && longest <= listpack.valueBytesMax }
+        func fits(_ listpack: ListpackLimits) -> Bool { count <= listpack.entriesMax && longest <= listpack.valueBytesMax }
         switch collection.kind {
         case .hash: return fits(hash) ? "listpack" : "hashtable"
         case .set: return areIntegers && count <= intsetEntriesMax ? "intset" : fits(set) ? "listpack" : "hashtable"

@@ -19,8 +19,8 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
     }
 
     package static var answersPerKey: Bool { false }
-    package var code: OperationCode { .kind(3, level: 1, takesSteps: true) }
-    package var isShort: Bool { keys.count == 1 }
+    package var code: OperationCode { .kind(3, level: 1, mayRunInSteps: true) }
+    package var isBatchable: Bool { keys.count == 1 }
     package var onlyRemoves: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .write) }
@@ -30,7 +30,7 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
-    package func text(_ quoted: Quoting) -> String { "DEL " + quoted(keys) }
+    package func text(_ quoted: KeyQuoter) -> String { "DEL " + quoted(keys) }
 
     package var redisCommand: CommandText { "DEL \(keys: keys)" }
 }
@@ -60,7 +60,7 @@ package struct Flush: WriteOperation {
 
     package static let oneDatabaseKind: UInt8 = 29
 
-    package var code: OperationCode { database == nil ? .kind(23) : .kind(Self.oneDatabaseKind, takesSteps: true) }
+    package var code: OperationCode { database == nil ? .kind(23) : .kind(Self.oneDatabaseKind, mayRunInSteps: true) }
     package var variants: [Flush] { [Flush(), Flush(database: .first)] }
     package var onlyRemoves: Bool { true }
     package var isFlush: Bool { true }
@@ -107,7 +107,7 @@ package struct Flush: WriteOperation {
     // As in Redis, a flush has no events for its keys.
     package func events(for key: Key) -> [KeyEvent] { [] }
     package func events(forRemoved key: Key) -> [KeyEvent] { [] }
-    package func text(_ quoted: Quoting) -> String { database.map { "FLUSHDB (database \($0.number))" } ?? "FLUSHALL" }
+    package func text(_ quoted: KeyQuoter) -> String { database.map { "FLUSHDB (database \($0.number))" } ?? "FLUSHALL" }
 
     package var redisCommand: CommandText {
         guard let database else { return "FLUSHALL" }
@@ -150,7 +150,7 @@ package struct CopyKey: WriteOperation {
         return .write(CopyKey(key: key, destination: destination, replaces: replaces), .oneOrZero)
     }
 
-    package var code: OperationCode { .kind(17, takesSteps: true) }
+    package var code: OperationCode { .kind(17, mayRunInSteps: true) }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)
@@ -197,7 +197,7 @@ package struct CopyKey: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.generic("copy_to")] }
-    package func text(_ quoted: Quoting) -> String { "COPY \(quoted(key)) \(quoted(destination))\(replaces ? " REPLACE" : "")" }
+    package func text(_ quoted: KeyQuoter) -> String { "COPY \(quoted(key)) \(quoted(destination))\(replaces ? " REPLACE" : "")" }
 
     package var redisCommand: CommandText {
         let source = Database(of: key)
@@ -259,7 +259,7 @@ package struct RenameKey: WriteOperation {
             try rows.put(destination, value, expiry: state.expiry, slot: context.slot)
         case .collection(let collection):
             // Only the key's row moves. The elements stay where they are.
-            try rows.release(key)
+            try rows.removeKeepingElements(key)
             _ = try rows.remove(destination)
             try rows.put(destination, collection, expiry: state.expiry, slot: context.slot)
         }
@@ -268,7 +268,7 @@ package struct RenameKey: WriteOperation {
 
     package func events(for key: Key) -> [KeyEvent] { [.generic("rename_to")] }
     package func events(forRemoved key: Key) -> [KeyEvent] { [.generic("rename_from")] }
-    package func text(_ quoted: Quoting) -> String { "\(replaces ? "RENAME" : "RENAMENX") \(quoted(key)) \(quoted(destination))" }
+    package func text(_ quoted: KeyQuoter) -> String { "\(replaces ? "RENAME" : "RENAMENX") \(quoted(key)) \(quoted(destination))" }
 
     package var redisCommand: CommandText {
         let source = Database(of: key)

@@ -4,7 +4,7 @@ package import DecreeRows
 /// the rows which the coordinator read are unchanged (docs/internals/transactions.md, "Transactions across shards").
 package struct PutRow: WriteOperation {
     /// What the write stores. The raw values are the operation codes.
-    enum Form: UInt8, CaseIterable {
+    enum ContentKind: UInt8, CaseIterable {
         case removed = 140
         case string = 141
         case collection = 142
@@ -13,13 +13,13 @@ package struct PutRow: WriteOperation {
     /// The maximum number of elements per write, since a commit can pause only between writes.
     private static let elementsMax: Int = 512
 
-    var form: Form = .removed
+    var contentKind: ContentKind = .removed
     var key: Key = []
     /// When the key expires, in milliseconds since 1970; 0 for never.
     var expiresAt: UInt64 = 0
     var kind: Collection.Kind = .hash
     /// Whether the collection is new, and replaces the key's current value. Otherwise the write changes the existing collection.
-    var isNew: Bool = false
+    var isNewCollection: Bool = false
     var count: UInt64 = 0
     var details: [Int64] = []
     /// The keyspace events, separated by spaces. Each is its class's letter, followed by its name.
@@ -40,16 +40,16 @@ package struct PutRow: WriteOperation {
         switch try rows.content(of: key, state) {
         case nil: return [first]
         case .string(let value):
-            first.form = .string
+            first.contentKind = .string
             first.strings = [value.bytes]
             return [first]
         case .collection(let collection):
-            first.form = .collection
+            first.contentKind = .collection
             first.kind = collection.kind
-            first.isNew = collection.id != formerID
+            first.isNewCollection = collection.id != formerID
             (first.count, first.details) = (collection.count, collection.details.map { Int64(bitPattern: $0) })
             var slices: [PutRow] = first.slices(
-                of: first.isNew ? try elements(of: collection, in: rows) : rows.changedElements(of: collection.id))
+                of: first.isNewCollection ? try elements(of: collection, in: rows) : rows.changedElements(of: collection.id))
             if let order = collection.order { slices[slices.count - 1].strings.append(order) }
             return slices
         }
@@ -74,7 +74,7 @@ package struct PutRow: WriteOperation {
             slice.removedCount = UInt32(slice.strings.count)
             for case (let subkey, let value?) in part { slice.strings += [subkey, value] }
             if start > 0 {
-                slice.isNew = false
+                slice.isNewCollection = false
                 slice.eventText = []
             }
             if part.endIndex < changes.count { slice.expiresAt = 0 }
@@ -82,37 +82,40 @@ package struct PutRow: WriteOperation {
         }
     }
 
-    package var code: OperationCode { .collection(form.rawValue, level: 3) }
-    package var variants: [PutRow] { Form.allCases.map { PutRow(form: $0) } }
-    package var name: String { form == .removed ? "remove key" : form == .string ? "put string" : "put elements" }
-    package var onlyRemoves: Bool { form == .removed || form == .collection && !isNew && strings.count <= Int(removedCount) + 1 }
+    package var code: OperationCode { .collection(contentKind.rawValue, level: 3) }
+    package var variants: [PutRow] { ContentKind.allCases.map { PutRow(contentKind: $0) } }
+    package var name: String { contentKind == .removed ? "remove key" : contentKind == .string ? "put string" : "put elements" }
+    package var onlyRemoves: Bool {
+        contentKind == .removed || contentKind == .collection && !isNewCollection && strings.count <= Int(removedCount) + 1
+    }
     private var order: Bytes? { (strings.count - Int(removedCount)).isMultiple(of: 2) ? nil : strings.last }
 
     /// Whether the key or one of its fields has a TTL. A hash has `details` only if one of its fields has a TTL.
-    package var hasExpiry: Bool { expiresAt != 0 || form == .collection && kind == .hash && !details.isEmpty }
+    package var hasExpiry: Bool { expiresAt != 0 || contentKind == .collection && kind == .hash && !details.isEmpty }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
         coder.number(&expiresAt)
         coder.rawRepresentable(&kind)
-        coder.flag(&isNew)
+        coder.flag(&isNewCollection)
         coder.number(&count)
         coder.number(&removedCount)
         coder.numbers(&details)
         coder.string(&eventText)
         coder.strings(&strings)
         coder.require(expiresAt <= Int64.max, "when a key expires")
-        coder.require(form == .collection ? removedCount <= strings.count : strings.count == 1, "the contents of a row")
+        coder.require(contentKind == .collection ? removedCount <= strings.count : strings.count == 1, "the contents of a row")
     }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let expiry: Expiry = expiresAt == 0 ? .never : .at(expiresAt)
-        switch form {
+        switch contentKind {
         case .removed: _ = try rows.remove(key)
         case .string: try rows.put(key, strings[0], expiry: expiry, slot: context.slot)
         case .collection:
-            if isNew { _ = try rows.remove(key) }
-            guard var collection = isNew ? Collection(kind: kind, id: rows.nextCollectionID) : try rows.collection(of: key, kind) else {
+            if isNewCollection { _ = try rows.remove(key) }
+            guard var collection = isNewCollection ? Collection(kind: kind, id: rows.nextCollectionID) : try rows.collection(of: key, kind)
+            else {
                 return .failed(.noSuchKey)
             }
             for subkey in strings.prefix(Int(removedCount)) { try rows.change(subkey, to: nil, in: &collection) }
@@ -139,16 +142,16 @@ package struct PutRow: WriteOperation {
 
     package func events(forRemoved key: Key) -> [KeyEvent] { events(for: key) }
 
-    package func text(_ quoted: Quoting) -> String { "\(name) \(quoted(key))" + (form == .string ? " \(quoted(strings[0]))" : "") }
+    package func text(_ quoted: KeyQuoter) -> String { "\(name) \(quoted(key))" + (contentKind == .string ? " \(quoted(strings[0]))" : "") }
 
     package var redisCommand: CommandText {
-        switch form {
+        switch contentKind {
         case .removed: return "DEL \(key: key)"
         case .string: return "SET \(key: key) \(strings) \("PXAT \(expiresAt)", if: expiresAt != 0)"
         case .collection:
             guard let changes = elementCommands else { return .unavailable }
-            let expiry: CommandText = expiresAt != 0 ? "PEXPIREAT \(key: key) \(expiresAt)" : isNew ? "" : "PERSIST \(key: key)"
-            return "\("DEL \(key: key)", if: isNew); \(changes); \(expiry)"
+            let expiry: CommandText = expiresAt != 0 ? "PEXPIREAT \(key: key) \(expiresAt)" : isNewCollection ? "" : "PERSIST \(key: key)"
+            return "\("DEL \(key: key)", if: isNewCollection); \(changes); \(expiry)"
         }
     }
 
@@ -164,7 +167,7 @@ package struct PutRow: WriteOperation {
         switch kind {
         case .stream: return nil
         case .list:
-            guard isNew, count == UInt64(written.count) else { return nil }
+            guard isNewCollection, count == UInt64(written.count) else { return nil }
             return ListPush(key: key, end: .right, elements: written.map(\.value)).redisCommand
         case .hash:
             guard details.isEmpty, members.count == written.count, gone.count == removed.count else { return nil }

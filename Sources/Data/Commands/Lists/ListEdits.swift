@@ -7,7 +7,7 @@ struct ListSet: WriteOperation {
     var element: Bytes = []
 
     static let commands: [DataCommand] = .single(
-        "lset", arity: 4, .slowWrite, keys: .updates, .list, since: "1.0.0", "Sets the element at an index."
+        "lset", arity: 4, .slowWrite, keys: .updatesKey, .list, since: "1.0.0", "Sets the element at an index."
     ) { .write(ListSet(key: try $0.key(1), index: try $0.integer(2), element: try $0.value(3)), .ok) }
 
     var code: OperationCode { .collection(72) }
@@ -55,24 +55,24 @@ struct ListSet: WriteOperation {
 /// Inserts an element beside the first one that equals the pivot. Returns the new length, or -1 without such a pivot.
 struct ListInsert: SteppedWrite {
     var key: Key = []
-    var side: ListEnd = .left
+    var pivotSide: ListEnd = .left
     var pivot: Bytes = []
     var element: Bytes = []
 
     static let commands: [DataCommand] = .single(
-        "linsert", arity: 5, .slowWrite, keys: .inserts, .list, since: "2.2.0", complexity: "O(N)",
+        "linsert", arity: 5, .slowWrite, keys: .insertsIntoKey, .list, since: "2.2.0", complexity: "O(N)",
         "Inserts an element before or after another one."
     ) {
         guard $0.isWord(2, "BEFORE") || $0.isWord(2, "AFTER") else { throw RequestError.syntax }
-        let side: ListEnd = $0.isWord(2, "AFTER") ? .right : .left
-        return .write(ListInsert(key: try $0.key(1), side: side, pivot: try $0.value(3), element: try $0.value(4)), .integer)
+        let pivotSide: ListEnd = $0.isWord(2, "AFTER") ? .right : .left
+        return .write(ListInsert(key: try $0.key(1), pivotSide: pivotSide, pivot: try $0.value(3), element: try $0.value(4)), .integer)
     }
 
     var code: OperationCode { .collection(73) }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
-        coder.rawRepresentable(&side)
+        coder.rawRepresentable(&pivotSide)
         coder.string(&pivot)
         coder.string(&element)
     }
@@ -92,9 +92,9 @@ struct ListInsert: SteppedWrite {
             progress.phase = 1
         }
         let found = progress.numbers[1]
-        let neighbour = progress.numbers[side == .right ? 2 : 0]
+        let neighbour = progress.numbers[pivotSide == .right ? 2 : 0]
         guard found != 0 else { return .integer(-1) }
-        if neighbour == 0 { try list.push(element, at: side, in: &rows) }
+        if neighbour == 0 { try list.push(element, at: pivotSide, in: &rows) }
         let isDone = try neighbour == 0 || insert(between: min(found, neighbour), max(found, neighbour), &progress, in: &list, &rows)
         try list.writeHeader(in: &rows, slot: context.slot)
         return isDone ? .integer(Int64(clamping: list.header.count)) : nil
@@ -129,7 +129,7 @@ struct ListInsert: SteppedWrite {
 
     func events(for key: Key) -> [KeyEvent] { [.list("linsert")] }
 
-    var redisCommand: CommandText { "LINSERT \(key: key) \(side == .left ? "BEFORE" : "AFTER") \(pivot) \(element)" }
+    var redisCommand: CommandText { "LINSERT \(key: key) \(pivotSide == .left ? "BEFORE" : "AFTER") \(pivot) \(element)" }
 }
 
 /// Removes elements that equal a value, and returns the number removed.
@@ -140,7 +140,7 @@ struct ListRemove: SteppedWrite {
     var element: Bytes = []
 
     static let commands: [DataCommand] = .single(
-        "lrem", arity: 4, [.write], keys: .deletes, .list, since: "1.0.0", complexity: "O(N)", "Removes elements that equal a value."
+        "lrem", arity: 4, [.write], keys: .deletesFromKey, .list, since: "1.0.0", complexity: "O(N)", "Removes elements that equal a value."
     ) { .write(ListRemove(key: try $0.key(1), count: try $0.integer(2), element: try $0.value(3)), .integer) }
 
     var code: OperationCode { .collection(74) }
@@ -181,7 +181,7 @@ struct ListTrim: SteppedWrite {
     var last: Int64 = 0
 
     static let commands: [DataCommand] = .single(
-        "ltrim", arity: 4, [.write], keys: .deletes, .list, since: "1.0.0", complexity: "O(N)",
+        "ltrim", arity: 4, [.write], keys: .deletesFromKey, .list, since: "1.0.0", complexity: "O(N)",
         "Removes all elements outside a range of indexes."
     ) { .write(ListTrim(key: try $0.key(1), first: try $0.integer(2), last: try $0.integer(3)), .ok) }
 

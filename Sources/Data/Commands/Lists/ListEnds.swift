@@ -17,13 +17,13 @@ struct ListPush: WriteOperation {
 
     private static func command(_ name: String, _ end: ListEnd, onlyIfExists: Bool = false, since: String, _ summary: String) -> DataCommand
     {
-        DataCommand(name, arity: -3, .fastWrite, keys: .inserts, .list, since: since, complexity: "O(N)", summary) {
+        DataCommand(name, arity: -3, .fastWrite, keys: .insertsIntoKey, .list, since: since, complexity: "O(N)", summary) {
             .write(ListPush(key: try $0.key(1), end: end, onlyIfExists: onlyIfExists, elements: try $0.values(from: 2)), .integer)
         }
     }
 
     var code: OperationCode { .collection(70) }
-    var isShort: Bool { true }
+    var isBatchable: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -48,7 +48,7 @@ struct ListPush: WriteOperation {
     }
 }
 
-/// Removes elements from the first list that has any. Returns them as `Popped`.
+/// Removes elements from the first list that has any. Returns them as `PopResult`.
 struct ListPop: PopOperation {
     var keys: [Key] = []
     var end: ListEnd = .left
@@ -134,9 +134,9 @@ struct ListPop: PopOperation {
             guard !answer.isTooLong else { return .failed(.answersTooLarge) }
             try list.removeListElements(taken.map(ElementRemoval.init), from: &rows)
             try list.writeHeader(in: &rows, slot: context.slot)
-            return Popped(keyIndex: index, values: Array(answer.values)).outcome
+            return PopResult(keyIndex: index, values: Array(answer.values)).outcome
         }
-        return Popped.emptyOutcome
+        return PopResult.emptyOutcome
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
@@ -155,15 +155,15 @@ struct ListPop: PopOperation {
             try list.removeListElements(removals, from: &rows)
             try list.writeHeader(in: &rows, slot: context.slot)
             progress.count += removals.count
-            return isLast ? Popped(keyIndex: index, values: progress.strings).outcome : nil
+            return isLast ? PopResult(keyIndex: index, values: progress.strings).outcome : nil
         }
         return try apply(to: &rows, in: context)
     }
 
     func events(for key: Key) -> [KeyEvent] { [end.popEvent] }
 
-    func undoing(_ outcome: Outcome) -> (any WriteOperation)? {
-        Popped(outcome, from: keys).map { ListPush(key: keys[$0.keyIndex], end: end, elements: $0.values.compactMap(\.self).reversed()) }
+    func compensatingWrite(_ outcome: Outcome) -> (any WriteOperation)? {
+        PopResult(outcome, from: keys).map { ListPush(key: keys[$0.keyIndex], end: end, elements: $0.values.compactMap(\.self).reversed()) }
     }
 
     var redisCommand: CommandText {
@@ -181,19 +181,19 @@ struct ListMove: WriteOperation {
 
     static let commands: [DataCommand] = [
         DataCommand(
-            "lmove", arity: 5, .slowWrite, keys: .moves, .list, since: "6.2.0",
+            "lmove", arity: 5, .slowWrite, keys: .movesElement, .list, since: "6.2.0",
             "Moves an element to another list, and returns it."
         ) { try parse($0, from: ListEnd($0, 3), to: ListEnd($0, 4)) },
         DataCommand(
-            "rpoplpush", arity: 3, .slowWrite, keys: .moves, .list, since: "1.2.0",
+            "rpoplpush", arity: 3, .slowWrite, keys: .movesElement, .list, since: "1.2.0",
             "Moves the last element to the beginning of another list."
         ) { try parse($0, from: .right, to: .left) },
         DataCommand(
-            "blmove", arity: 6, .slowWrite + [.blocking], keys: .moves, .list, since: "6.2.0",
+            "blmove", arity: 6, .slowWrite + [.blocking], keys: .movesElement, .list, since: "6.2.0",
             "Waits for an element, moves it to another list, and returns it."
         ) { try parse($0, timeout: $0.timeout(5), from: ListEnd($0, 3), to: ListEnd($0, 4)) },
         DataCommand(
-            "brpoplpush", arity: 4, .slowWrite + [.blocking], keys: .moves, .list, since: "2.2.0",
+            "brpoplpush", arity: 4, .slowWrite + [.blocking], keys: .movesElement, .list, since: "2.2.0",
             "Waits for an element, and moves it to the beginning of another list."
         ) { try parse($0, timeout: $0.timeout(3), from: .right, to: .left) },
     ]

@@ -24,7 +24,7 @@ struct ListRange: ReadOperation {
         guard let list = try rows.collection(of: key, .list), let indexes = list.indexes(first, last),
             let start = try rows.listElement(atIndex: indexes.lowerBound, of: list)
         else { return .values([]) }
-        try rows.announceRead(elementCount: UInt64(indexes.count))
+        try rows.checkReadFitsLimit(elementCount: UInt64(indexes.count))
         var answer = BoundedAnswer(expecting: indexes.count)
         let range = ElementRange(from: start.subkey, to: ListPositions.all.upper)
         try rows.forEachElement(in: range, of: list, expected: min(indexes.count, 128)) { element in

@@ -31,12 +31,12 @@ struct SetAdd: WriteOperation {
     var members: [Bytes] = []
 
     static let commands: [DataCommand] = .single(
-        "sadd", arity: -3, .fastWrite, keys: .inserts, .set, since: "1.0.0", complexity: "O(N)",
+        "sadd", arity: -3, .fastWrite, keys: .insertsIntoKey, .set, since: "1.0.0", complexity: "O(N)",
         "Adds members to a set, and returns how many are new."
     ) { .write(SetAdd(key: try $0.key(1), members: try $0.values(from: 2)), .integer) }
 
     var code: OperationCode { .collection(30) }
-    var isShort: Bool { true }
+    var isBatchable: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -108,7 +108,7 @@ struct SetPop: WriteOperation {
 
     /// Chooses the members to pop. Returns nil if they would not fit in an answer.
     private func draw(from set: Collection, in rows: some ReadableRows, _ context: OperationContext) throws -> [Element]? {
-        guard hasSameEffectInSteps, !returnsSingleValue, context.rules >= .seventh else {
+        guard hasSameEffectInSteps, !returnsSingleValue, context.rules >= .level7 else {
             var draw = MemberSampler(set, seed: seed, withValues: true)
             return returnsSingleValue
                 ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.drawDistinct(Int(clamping: count), from: rows, in: context)
@@ -161,7 +161,7 @@ struct SetMove: WriteOperation {
     var member: Bytes = []
 
     static let commands: [DataCommand] = .single(
-        "smove", arity: 4, .fastRemoval, keys: .moves, .set, since: "1.0.0", "Moves a member to another set."
+        "smove", arity: 4, .fastRemoval, keys: .movesElement, .set, since: "1.0.0", "Moves a member to another set."
     ) { .write(SetMove(source: try $0.key(1), destination: try $0.key(2), member: try $0.value(3)), .integer) }
 
     var code: OperationCode { .collection(33) }

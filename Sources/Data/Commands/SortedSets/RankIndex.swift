@@ -234,14 +234,15 @@ enum RankIndex {
     /// rows that pile up before it when the set is used as a queue. The only boundary elements before it are the heads of the levels.
     private static func firstEntry(of collection: Collection, from lowest: Bytes = [], _ rows: some ReadableRows) throws -> Bytes {
         guard height(collection) > 0 else { return [] }
-        return try rows.indexElement(in: subkeys(from: lowest, to: nil), of: collection.id).map { entry(at: $0.subkey) } ?? []
+        return try rows.firstRankIndexElement(in: subkeys(from: lowest, to: nil), of: collection.id).map { entry(at: $0.subkey) } ?? []
     }
 
     private static func boundaryBefore(
         _ entry: Bytes, _ level: Int, _ first: Bytes, _ collection: Collection, _ rows: some ReadableRows
     ) throws -> Element? {
         let others = boundaryRange(level, from: first, to: entry, isReversed: true)
-        return try rows.indexElement(in: others, of: collection.id) ?? rows.elementWithSubkey(boundarySubkey(level, []), of: collection)
+        return try rows.firstRankIndexElement(in: others, of: collection.id)
+            ?? rows.elementWithSubkey(boundarySubkey(level, []), of: collection)
     }
 
     // MARK: Look-ups

@@ -31,7 +31,7 @@ package struct SortedSetAdd: WriteOperation {
     package static let commands: [DataCommand] =
         geospatialCommands + [
             DataCommand(
-                "zadd", arity: -4, .fastWrite, keys: .updates, .sortedSet, since: "1.2.0", complexity: "O(log(N))",
+                "zadd", arity: -4, .fastWrite, keys: .updatesKey, .sortedSet, since: "1.2.0", complexity: "O(log(N))",
                 "Adds members with scores, or changes the scores of members.", parse: parse),
             DataCommand(
                 "zincrby", arity: 4, .fastWrite, keys: .readsAndUpdates, .sortedSet, since: "1.2.0", complexity: "O(log(N))",
@@ -70,7 +70,7 @@ package struct SortedSetAdd: WriteOperation {
     }
 
     package var code: OperationCode { .collection(50) }
-    package var isShort: Bool { true }
+    package var isBatchable: Bool { true }
     package var hasShortAnswer: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -119,7 +119,7 @@ package struct SortedSetAdd: WriteOperation {
     }
 }
 
-/// Removes members from the first sorted set that has any. Returns them as `Popped`, with their scores.
+/// Removes members from the first sorted set that has any. Returns them as `PopResult`, with their scores.
 struct SortedSetPop: PopOperation {
     var keys: [Key] = []
     var takesHighest: Bool = false
@@ -204,9 +204,9 @@ struct SortedSetPop: PopOperation {
             }
             try set.removeFromSortedSet(taken, from: &rows)
             try set.writeHeader(in: &rows, slot: context.slot)
-            return Popped(keyIndex: index, values: taken.values).outcome
+            return PopResult(keyIndex: index, values: taken.values).outcome
         }
-        return Popped.emptyOutcome
+        return PopResult.emptyOutcome
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
@@ -227,15 +227,15 @@ struct SortedSetPop: PopOperation {
             try set.writeHeader(in: &rows, slot: context.slot)
             progress.count = progress.count + limit
             progress.workLeft = progress.workLeft - limit * ScoredRangeRemoval.workPerMember
-            return progress.count < progress.strings.count / 2 ? nil : Popped(keyIndex: index, values: progress.strings).outcome
+            return progress.count < progress.strings.count / 2 ? nil : PopResult(keyIndex: index, values: progress.strings).outcome
         }
         return try apply(to: &rows, in: context)
     }
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet(takesHighest ? "zpopmax" : "zpopmin")] }
 
-    func undoing(_ outcome: Outcome) -> (any WriteOperation)? {
-        guard let popped = Popped(outcome, from: keys) else { return nil }
+    func compensatingWrite(_ outcome: Outcome) -> (any WriteOperation)? {
+        guard let popped = PopResult(outcome, from: keys) else { return nil }
         let members = popped.values.inPairs.map { ScoredMember(member: $0 ?? [], score: Score(answered: $1) ?? Score(0)) }
         return SortedSetAdd(key: keys[popped.keyIndex], options: .onlyNew, members: members)
     }
@@ -262,7 +262,7 @@ struct SortedSetRemoveRange: SteppedWrite {
     }
 
     private static func command(by order: SortedSetRange.Order, since: String, _ summary: String) -> DataCommand {
-        DataCommand(name(order), arity: 4, [.write], keys: .deletes, .sortedSet, since: since, complexity: "O(M*log(N))", summary) {
+        DataCommand(name(order), arity: 4, [.write], keys: .deletesFromKey, .sortedSet, since: since, complexity: "O(M*log(N))", summary) {
             let range = try SortedSetRange($0, at: 2, by: order)
             return .write(SortedSetRemoveRange(key: try $0.key(1), range: range), .integer)
         }

@@ -231,7 +231,7 @@ extension ReadableRows {
     /// Like `forEachElement`, but without copying the elements if the rows support that.
     func forEachElementInPlace(in range: SortedSetRange, of set: Collection, _ body: InPlaceElementVisitor) throws {
         guard var run = try resolve(range, in: set).map(MemberRangeCursor.init) else { return }
-        if range.order == .rank { try announceRead(elementCount: UInt64(clamping: run.remainingCount)) }
+        if range.order == .rank { try checkReadFitsLimit(elementCount: UInt64(clamping: run.remainingCount)) }
         if try tryReadingInPlace(run.subkeys, of: set.id, { subkey, value in run.visitNext { body(subkey, value) } }) { return }
         try forEachElement(in: run.subkeys, of: set, expected: run.expectedCount) { element in
             run.visitNext { element.subkey.withUnsafeBytes { subkey in element.value.withUnsafeBytes { body(subkey, $0) } } }

@@ -9,7 +9,7 @@ struct Sort: ReadOperation {
     var offset: Int64 = 0
     /// The count of `LIMIT`. Negative means all elements.
     var count: Int64 = -1
-    var isUnsorted: Bool = false
+    var skipsSorting: Bool = false
     /// Whether a set's members are sorted by their bytes even if no order is requested. Redis does this in scripts and for `STORE`.
     var alwaysSortsSets: Bool = false
     /// The `BY` pattern. If it is empty, each element is its own weight.
@@ -47,17 +47,17 @@ struct Sort: ReadOperation {
             }
         }
         // A pattern without `*` gives all elements the same weight, so they stay unsorted.
-        sort.isUnsorted = !sort.weightPattern.isEmpty && !sort.weightPattern.contains(UInt8(ascii: "*"))
+        sort.skipsSorting = !sort.weightPattern.isEmpty && !sort.weightPattern.contains(UInt8(ascii: "*"))
         sort.key = try request.key(1)
         sort.alwaysSortsSets = destination != nil
         return destination.map { .write(SortInto(destination: $0, sort: sort), .integer) } ?? .read(sort, .values)
     }
 
     var code: OperationCode { .collection(4) }
-    var isLinear: Bool { false }
+    var hasLinearCost: Bool { false }
     var keyPatterns: [Bytes] { [weightPattern] + resultPatterns }
 
-    var inScript: Sort {
+    var scriptVariant: Sort {
         var sort = self
         sort.alwaysSortsSets = true
         return sort
@@ -69,7 +69,7 @@ struct Sort: ReadOperation {
         coder.flag(&isAlphabetic)
         coder.number(&offset)
         coder.number(&count)
-        coder.flag(&isUnsorted)
+        coder.flag(&skipsSorting)
         var lastFlag: Int64? = alwaysSortsSets ? 1 : nil
         coder.trailingNumber(&lastFlag)
         coder.require(lastFlag ?? 1 == 1, "a flag")
@@ -91,7 +91,7 @@ struct Sort: ReadOperation {
     ) throws -> Result<BoundedAnswer, CommandFailure> {
         let collection = try rows.collection(of: key)
         var elements = try collection.map { try self.elements(of: $0, in: rows, context) } ?? []
-        if let collection, reorders(collection.kind) {
+        if let collection, needsSorting(collection.kind) {
             var entries: [SortEntry] = []
             for element in elements {
                 guard let entry: SortEntry = try entry(of: element, in: rows, context) else { return .failure(.scoresNotNumbers) }
@@ -101,7 +101,7 @@ struct Sort: ReadOperation {
             elements = entries.map(\.element)
         }
         // Release 0.2.0 does not reverse a list that is not sorted.
-        if collection?.kind == .list, isUnsorted, isDescending, !context.isBelowLevel3 { elements.reverse() }
+        if collection?.kind == .list, skipsSorting, isDescending, !context.isBelowLevel3 { elements.reverse() }
         var answer = BoundedAnswer()
         for element in elements[indexesWithinLimit(of: elements.count)] {
             let fits: Bool = try forEachResult(of: element, in: rows, context) { result in
@@ -113,11 +113,11 @@ struct Sort: ReadOperation {
         return .success(answer)
     }
 
-    func reorders(_ kind: Collection.Kind) -> Bool { !isUnsorted || alwaysSortsSets && kind == .set }
+    func needsSorting(_ kind: Collection.Kind) -> Bool { !skipsSorting || alwaysSortsSets && kind == .set }
 
     /// Returns the element with its weight, or nil if the weight must be a number and is not.
     func entry(of element: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws -> SortEntry? {
-        if isUnsorted || isAlphabetic && weightPattern.isEmpty { return SortEntry(element: element) }
+        if skipsSorting || isAlphabetic && weightPattern.isEmpty { return SortEntry(element: element) }
         let weight = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
         guard !isAlphabetic, let weight else { return SortEntry(element: element, textWeight: weight ?? []) }
         if weight.isEmpty, context.isAtLeastLevel4 { return SortEntry(element: element) }
@@ -141,10 +141,10 @@ struct Sort: ReadOperation {
         case .hash, .stream: throw WrongKind()
         case .list: return try rows.allElements(in: ListPositions.all, of: collection).map(\.value)
         case .set:
-            let ordered = try reorders(.set) ? nil : rows.membersIfSmall(of: collection, in: context)
+            let ordered = try needsSorting(.set) ? nil : rows.membersIfSmall(of: collection, in: context)
             return try (ordered ?? rows.allElements(in: MemberSubkey.all, of: collection)).map { MemberSubkey.member($0.subkey) }
         case .sortedSet:
-            let range = SortedSetRange(isReversed: isUnsorted && isDescending)
+            let range = SortedSetRange(isReversed: skipsSorting && isDescending)
             return try rows.scoredMembers(in: range, of: collection, bytesMax: .max)?.map(\.member) ?? []
         }
     }

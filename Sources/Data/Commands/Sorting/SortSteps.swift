@@ -22,7 +22,7 @@ struct SortSteps {
         case entryTooLong
     }
 
-    private var isSorted: Bool { sort.reorders(source.kind) || source.kind == .sortedSet }
+    private var needsSortKeys: Bool { sort.needsSorting(source.kind) || source.kind == .sortedSet }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Outcome? {
         guard source.kind != .hash, source.kind != .stream else { throw WrongKind() }
@@ -76,7 +76,7 @@ struct SortSteps {
             return try progress.page(of: range, source, in: rows, work: Work.write + (sort.weightPattern.isEmpty ? 0 : 2 * Work.lookUp))
         }
         var range = ElementRange(under: [Self.sortEntryTag])
-        range.isReversed = (isSorted || source.kind == .list) && sort.isDescending
+        range.isReversed = (needsSortKeys || source.kind == .list) && sort.isDescending
         return try progress.page(
             of: range, list, in: rows, work: 2 * Work.write + sort.resultPatterns.count * (2 * Work.lookUp + Work.write))
     }
@@ -87,11 +87,11 @@ struct SortSteps {
         let element = source.kind == .list ? found.value : MemberSubkey.member(found.subkey)
         // A sorted set is read in the order of its members' hashes. So even without sorting, it must be put back in score order.
         let entry: SortEntry? =
-            sort.isUnsorted && source.kind == .sortedSet
+            sort.skipsSorting && source.kind == .sortedSet
             ? SortEntry(element: element, numberWeight: Score(bytes: found.value).number) : try sort.entry(of: element, in: rows, context)
         guard let entry else { return .failed(.scoresNotNumbers) }
-        guard !isSorted || entry.textWeight.count + element.count <= Self.entryBytesMax else { return .entryTooLong }
-        let subkey = [Self.sortEntryTag] + (isSorted ? entry.sortKey : []) + Bytes(ordered: UInt64(progress.count))
+        guard !needsSortKeys || entry.textWeight.count + element.count <= Self.entryBytesMax else { return .entryTooLong }
+        let subkey = [Self.sortEntryTag] + (needsSortKeys ? entry.sortKey : []) + Bytes(ordered: UInt64(progress.count))
         try list.put(element, at: subkey, insteadOf: nil, in: &rows)
         return .wrote(byteCount: subkey.count + element.count)
     }

@@ -18,7 +18,7 @@ package struct TimeShift {
         defer { rows.advance(to: now) }
         while case let page = try rows.keys(after: UInt64(progress.count), limit: Self.pageSize), !page.isEmpty {
             for row in page {
-                guard progress.workLeft > 0, try shift(row.key, &progress, on: &rows) else { return false }
+                guard progress.workLeft > 0, try shiftKey(row.key, &progress, on: &rows) else { return false }
                 progress.count = Int(clamping: row.id)
             }
         }
@@ -29,7 +29,7 @@ package struct TimeShift {
     private func shiftedBack(_ time: UInt64) -> UInt64 { time == 0 ? 0 : max(time.saturatingMinus(milliseconds), 1) }
 
     /// Shifts one key's times. Returns false if the key needs another step. The key's own expiry is shifted in the last step.
-    private func shift(_ key: Key, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
+    private func shiftKey(_ key: Key, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         progress.workLeft -= Work.lookUp
         guard let state = try rows.state(of: key) else { return true }
         let expiry: Expiry = state.expiresAt.map { .at(shiftedBack($0)) } ?? .never
@@ -59,11 +59,11 @@ package struct TimeShift {
 
     private func shiftGroups(of stream: inout OpenCollection, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         let (elements, isLast) = try progress.page(of: StreamSubkey.consumersAndDeliveries, stream.header, in: rows, work: Work.write)
-        for element in elements { try stream.put(shifted(element), at: element.subkey, insteadOf: element.value, in: &rows) }
+        for element in elements { try stream.put(shiftedValue(element), at: element.subkey, insteadOf: element.value, in: &rows) }
         return isLast
     }
 
-    private func shifted(_ element: Element) -> Bytes {
+    private func shiftedValue(_ element: Element) -> Bytes {
         if StreamSubkey.isConsumer(element.subkey) {
             let old = StreamConsumer(bytes: element.value)
             return StreamConsumer(

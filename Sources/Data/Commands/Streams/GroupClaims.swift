@@ -4,9 +4,9 @@ import DecreeRows
 /// Transfers pending entries to a consumer, and returns them.
 struct GroupClaim: WriteOperation {
     /// How `time` is interpreted. The raw values are part of the log format.
-    enum TimeForm: Int64 {
+    enum TimeKind: Int64 {
         case now = 0
-        case instant = 1
+        case absoluteTime = 1
         case idleTime = 2
     }
 
@@ -17,15 +17,15 @@ struct GroupClaim: WriteOperation {
     /// `JUSTID`: returns no fields, and does not increment the delivery count.
     var returnsOnlyIDs: Bool = false
     /// `FORCE`: also claims entries that are not pending.
-    var isForced: Bool = false
+    var claimsNonPending: Bool = false
     var deliveryCount: Int64?
-    var timeForm: TimeForm = .now
+    var timeKind: TimeKind = .now
     /// The delivery time to record for the entries.
     var time: Int64 = 0
     var ids: [StreamID] = []
 
     static let commands: [DataCommand] = .single(
-        "xclaim", arity: -6, .fastRemoval, keys: .updates, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
+        "xclaim", arity: -6, .fastRemoval, keys: .updatesKey, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
         "Transfers pending entries to a consumer."
     ) {
         let claim = try parse($0)
@@ -44,10 +44,10 @@ struct GroupClaim: WriteOperation {
         var options = request.options(from: 5 + claim.ids.count)
         while let word = options.word() {
             switch word {
-            case "FORCE": claim.isForced = true
+            case "FORCE": claim.claimsNonPending = true
             case "JUSTID": claim.returnsOnlyIDs = true
-            case "IDLE" where options.hasMore: (claim.timeForm, claim.time) = (.idleTime, try options.integer())
-            case "TIME" where options.hasMore: (claim.timeForm, claim.time) = (.instant, try options.integer())
+            case "IDLE" where options.hasMore: (claim.timeKind, claim.time) = (.idleTime, try options.integer())
+            case "TIME" where options.hasMore: (claim.timeKind, claim.time) = (.absoluteTime, try options.integer())
             case "RETRYCOUNT" where options.hasMore: claim.deliveryCount = try options.integer()
             // Ignored: only Redis's own replication needs it.
             case "LASTID" where options.hasMore: _ = try request.streamID(try options.next())
@@ -70,10 +70,10 @@ struct GroupClaim: WriteOperation {
         coder.string(&consumer)
         coder.number(&idleMillisecondsMin)
         coder.flag(&returnsOnlyIDs)
-        coder.flag(&isForced)
+        coder.flag(&claimsNonPending)
         coder.flag(&hasCount)
         coder.number(&count)
-        coder.rawRepresentable(&timeForm)
+        coder.rawRepresentable(&timeKind)
         coder.number(&time)
         coder.streamIDs(&ids)
         deliveryCount = hasCount ? count : nil
@@ -115,7 +115,7 @@ struct GroupClaim: WriteOperation {
             guard now.saturatingMinus(old.time) >= idleMillisecondsMin else { return .skipped }
             try open.removePending(id, from: &rows)
         } else {
-            guard isForced else { return .skipped }
+            guard claimsNonPending else { return .skipped }
             open.state.pendingCount += 1
             try open.save(in: &rows)
         }
@@ -131,9 +131,9 @@ struct GroupClaim: WriteOperation {
     }
 
     private func deliveryTime(at now: UInt64) -> UInt64 {
-        switch timeForm {
+        switch timeKind {
         case .now: now
-        case .instant: UInt64(clamping: time)
+        case .absoluteTime: UInt64(clamping: time)
         case .idleTime: now.saturatingMinus(UInt64(clamping: time))
         }
     }
@@ -143,8 +143,8 @@ struct GroupClaim: WriteOperation {
     func events(for key: Key) -> [KeyEvent] { [] }
 
     var redisCommand: CommandText {
-        let delivery: CommandText = timeForm == .now ? "" : "\(timeForm == .instant ? "TIME" : "IDLE") \(time)"
-        let options: CommandText = "\(option: "RETRYCOUNT", deliveryCount) \("FORCE", if: isForced) \("JUSTID", if: returnsOnlyIDs)"
+        let delivery: CommandText = timeKind == .now ? "" : "\(timeKind == .absoluteTime ? "TIME" : "IDLE") \(time)"
+        let options: CommandText = "\(option: "RETRYCOUNT", deliveryCount) \("FORCE", if: claimsNonPending) \("JUSTID", if: returnsOnlyIDs)"
         return "XCLAIM \(key: key) \(group) \(consumer) \(idleMillisecondsMin) \(ids.map(\.text)) \(delivery) \(options)"
     }
 }
@@ -179,7 +179,7 @@ struct GroupClaimNext: WriteOperation {
     var returnsOnlyIDs: Bool = false
 
     static let commands: [DataCommand] = .single(
-        "xautoclaim", arity: -6, .fastRemoval, keys: .deletes, .stream, tips: [.anyOutput], since: "6.2.0", complexity: "O(N)",
+        "xautoclaim", arity: -6, .fastRemoval, keys: .deletesFromKey, .stream, tips: [.anyOutput], since: "6.2.0", complexity: "O(N)",
         "Transfers idle pending entries to a consumer."
     ) {
         let claim = try parse($0)

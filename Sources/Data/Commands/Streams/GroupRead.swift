@@ -156,7 +156,7 @@ package struct GroupRead: WriteOperation {
         if let first = open.state.last.next {
             try rows.forEachElement(in: StreamSubkey.entries(first, .last), of: open.stream.header) {
                 byteCount += $0.streamEntryByteCount
-                if context.rules >= .seventh, !entries.isEmpty, byteCount >= newEntriesBytesMax(in: context) { return false }
+                if context.rules >= .level7, !entries.isEmpty, byteCount >= newEntriesBytesMax(in: context) { return false }
                 entries.append($0)
                 // Entries that don't fit are left for the next command.
                 return entries.count < count ?? .max && byteCount < min(Outcome.bytesMax, context.answerBytesMax) / 2
@@ -177,7 +177,7 @@ package struct GroupRead: WriteOperation {
         }
         open.state.pendingCount += UInt64(pending.count)
         let stream = open.stream.header
-        if context.rules >= .eighth, try rows.mayHaveRemoved(after: open.state.last, before: entries[0].streamID, in: stream) {
+        if context.rules >= .level8, try rows.mayHaveRemoved(after: open.state.last, before: entries[0].streamID, in: stream) {
             open.state.entriesRead = nil
         }
         open.state.last = last
@@ -243,7 +243,7 @@ struct GroupAcknowledge: WriteOperation {
     var group: Bytes = []
 
     static let commands: [DataCommand] = .single(
-        "xack", arity: -4, .fastRemoval, keys: .updates, .stream, since: "5.0.0", complexity: "O(N)",
+        "xack", arity: -4, .fastRemoval, keys: .updatesKey, .stream, since: "5.0.0", complexity: "O(N)",
         "Acknowledges entries for a consumer group."
     ) { .write(GroupAcknowledge(key: try $0.key(1), ids: try $0.streamIDs(from: 3), group: try $0.value(2)), .integer) }
 

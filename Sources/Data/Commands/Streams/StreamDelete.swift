@@ -17,7 +17,7 @@ struct StreamDelete: SteppedWrite {
 
     static let commands: [DataCommand] = [
         DataCommand(
-            "xdelex", arity: -5, .fastRemoval, keys: .deletes, .stream, since: "8.2.0", complexity: "O(N)",
+            "xdelex", arity: -5, .fastRemoval, keys: .deletesFromKey, .stream, since: "8.2.0", complexity: "O(N)",
             "Removes entries, with a policy for consumer group references."
         ) { .write(try parse($0, group: nil), .integers) },
         DataCommand(

@@ -107,11 +107,12 @@ struct StreamDescribe: ReadOperation {
         case .stream:
             guard parts.count == 7 else { return nil }
             let ends = Self.mapEntries(["groups", "first-entry", "last-entry"], parts[4...])
-            return .map(Self.header(parts) + ends)
+            return .map(Self.summaryFields(parts) + ends)
         case .wholeStream:
             guard parts.count == 9, case .stream(let stream)? = FlatCollection(.stream, parts: parts[7...])?.value else { return nil }
             let entries = stream.entries.map { Reply.array([.bulk($0.id.text), .strings($0.fields)]) }
-            return .map(Self.header(parts) + Self.mapEntries(["entries": .array(entries), "groups": .array(stream.groups.map(reply))]))
+            return .map(
+                Self.summaryFields(parts) + Self.mapEntries(["entries": .array(entries), "groups": .array(stream.groups.map(reply))]))
         case .groups:
             return .array(
                 parts.map {
@@ -130,7 +131,7 @@ struct StreamDescribe: ReadOperation {
         }
     }
 
-    private static func header(_ summary: [Outcome]) -> [Reply] {
+    private static func summaryFields(_ summary: [Outcome]) -> [Reply] {
         // Clients expect counts of Redis's radix tree, which does not exist here. Report blocks instead, the unit that `~` trims.
         let blockCount: Int64 =
             if case .integer(let count) = summary[0], count > 0 { (count - 1) / StreamTrimming.entriesPerBlock + 1 } else { 0 }

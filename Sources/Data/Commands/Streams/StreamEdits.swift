@@ -19,7 +19,7 @@ struct StreamAdd: SteppedWrite {
     var fields: [Bytes] = []
 
     static let commands: [DataCommand] = .single(
-        "xadd", arity: -5, .fastWrite, keys: .updates, .stream, tips: [.anyOutput], since: "5.0.0", "Adds an entry, and returns its ID."
+        "xadd", arity: -5, .fastWrite, keys: .updatesKey, .stream, tips: [.anyOutput], since: "5.0.0", "Adds an entry, and returns its ID."
     ) { .write(try parse($0), .value) }
 
     /// `XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value …`
@@ -53,7 +53,7 @@ struct StreamAdd: SteppedWrite {
     }
 
     var code: OperationCode { trimming.policy == .keep ? .collection(90) : .collection(148, level: 4) }
-    var isShort: Bool { trimming == StreamTrimming() }
+    var isBatchable: Bool { trimming == StreamTrimming() }
     var variants: [StreamAdd] { [StreamAdd(), StreamAdd(trimming: StreamTrimming(policy: .delete))] }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -114,7 +114,7 @@ struct StreamRemove: WriteOperation {
     var ids: [StreamID] = []
 
     static let commands: [DataCommand] = .single(
-        "xdel", arity: -3, .fastRemoval, keys: .deletes, .stream, since: "5.0.0", complexity: "O(N)", "Removes entries."
+        "xdel", arity: -3, .fastRemoval, keys: .deletesFromKey, .stream, since: "5.0.0", complexity: "O(N)", "Removes entries."
     ) { .write(StreamRemove(key: try $0.key(1), ids: try $0.streamIDs(from: 2)), .integer) }
 
     var code: OperationCode { .collection(91) }
@@ -146,7 +146,7 @@ struct StreamSetID: WriteOperation {
     var maxDeletedID: StreamID = .zero
 
     static let commands: [DataCommand] = .single(
-        "xsetid", arity: -3, .fastWrite, keys: .updates, .stream, since: "5.0.0", "Sets the last ID of a stream."
+        "xsetid", arity: -3, .fastWrite, keys: .updatesKey, .stream, since: "5.0.0", "Sets the last ID of a stream."
     ) { .write(try parse($0), .ok) }
 
     /// `XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]`

@@ -167,6 +167,6 @@ struct StreamReadOptions {
 
 extension KeyPositions {
     static let streams = KeyPositions(runs: [
-        Run(first: 1, last: 0, step: 1, access: [.readOnly, .access], isAfterStreams: true)
+        Run(first: 1, last: 0, step: 1, access: [.readOnly, .access], followsStreamsKeyword: true)
     ])
 }

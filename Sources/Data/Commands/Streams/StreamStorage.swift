@@ -50,7 +50,7 @@ enum StreamSubkey {
     /// The subkey range of a group's consumers. Before level 5 it omits names that begin with nine 0xFF bytes, as older releases did.
     static func consumers(of group: Bytes, _ rules: EntryRules) -> ElementRange {
         let prefix = consumer([], of: group)
-        return rules >= .fifth ? ElementRange(under: prefix) : ElementRange(from: prefix, to: prefix + Bytes(repeating: 0xFF, count: 9))
+        return rules >= .level5 ? ElementRange(under: prefix) : ElementRange(from: prefix, to: prefix + Bytes(repeating: 0xFF, count: 9))
     }
 
     static func pending(of group: Bytes, _ consumer: Bytes? = nil, from first: StreamID = .zero, to last: StreamID = .last) -> ElementRange
@@ -214,7 +214,7 @@ extension ReadableRows {
         let lag = try ((isCountExact ? group.entriesRead : nil) ?? entriesAdded(upTo: group.last, in: stream)).map(
             state.entriesAdded.saturatingMinus)
         // Trimmed entries don't count as lag, so the lag is at most the stream's length.
-        return rules >= .eighth ? lag.map { min($0, stream.count) } : lag
+        return rules >= .level8 ? lag.map { min($0, stream.count) } : lag
     }
 
     /// Whether entries between `last` and `next` may be gone: `XDEL` deleted one after `last`, or trimming made `next` the first entry.

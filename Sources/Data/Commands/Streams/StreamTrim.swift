@@ -7,7 +7,7 @@ struct StreamTrim: SteppedWrite {
     var trimming = StreamTrimming()
 
     static let commands: [DataCommand] = .single(
-        "xtrim", arity: -4, [.write], keys: .deletes, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
+        "xtrim", arity: -4, [.write], keys: .deletesFromKey, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
         "Removes the oldest entries."
     ) {
         var options = $0.options(from: 2)
@@ -147,9 +147,9 @@ struct StreamTrimming: Equatable {
         return max(0, count - Int((earlierCount &+ UInt64(count)) % UInt64(Self.entriesPerBlock)))
     }
 
-    var commandWords: CommandText { "\(ruleWords) \(policy.commandWords)" }
+    var commandWords: CommandText { "\(ruleCommandWords) \(policy.commandWords)" }
 
-    private var ruleWords: CommandText {
+    private var ruleCommandWords: CommandText {
         let isApproximate = trimsWholeBlocks || limit != 0
         switch rule {
         case .keepAll: return ""

@@ -17,7 +17,7 @@ struct CommonSubsequence {
     private let wordCount: Int
     /// The dynamic programming table, with one row of bits for each byte of `left`. Bit `j` is 0 if including byte `j` of `right` makes the
     /// common subsequence longer.
-    private let rows: [UInt64]
+    private let tableBits: [UInt64]
     let length: Int
 
     /// Computes the subsequence. Returns nil if the table would exceed `cellsMax`.
@@ -29,8 +29,8 @@ struct CommonSubsequence {
         self.wordCount = wordCount
         let positions = Self.positions(of: left, in: right, wordCount: wordCount)
         var row = [UInt64](repeating: .max, count: wordCount)
-        var rows: [UInt64] = []
-        rows.reserveCapacity(left.count * wordCount)
+        var tableBits: [UInt64] = []
+        tableBits.reserveCapacity(left.count * wordCount)
         for byte in left {
             let first = positions.first[Int(byte)]
             var carry: UInt64 = 0
@@ -42,9 +42,9 @@ struct CommonSubsequence {
                 carry = overflow || secondOverflow ? 1 : 0
                 row[index] = sum | (word & ~matches)
             }
-            rows.append(contentsOf: row)
+            tableBits.append(contentsOf: row)
         }
-        self.rows = rows
+        self.tableBits = tableBits
         // The bits after the last position stay 1, since no byte matches there.
         length = row.reduce(0) { $0 + (~$1).nonzeroBitCount }
     }
@@ -78,7 +78,7 @@ struct CommonSubsequence {
                 }
                 i -= 1
                 j -= 1
-            } else if rows[i * wordCount + j / 64] >> UInt64(j % 64) & 1 == 0 {
+            } else if tableBits[i * wordCount + j / 64] >> UInt64(j % 64) & 1 == 0 {
                 i -= 1
             } else {
                 j -= 1

@@ -34,7 +34,7 @@ package struct Increment: WriteOperation {
     }
 
     package var code: OperationCode { .kind(6, level: 1) }
-    package var isShort: Bool { true }
+    package var isBatchable: Bool { true }
     package var hasShortAnswer: Bool { true }
     package var inlineKey: Key? { key }
 
@@ -52,7 +52,7 @@ package struct Increment: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.string("incrby")] }
-    package func text(_ quoted: Quoting) -> String { "INCRBY \(quoted(key)) \(amount)" }
+    package func text(_ quoted: KeyQuoter) -> String { "INCRBY \(quoted(key)) \(amount)" }
 
     package var redisCommand: CommandText { amount == 1 ? "INCR \(key: key)" : "INCRBY \(key: key) \(amount)" }
 }
@@ -94,7 +94,7 @@ struct IncrementDecimal: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.string("incrbyfloat")] }
-    func text(_ quoted: Quoting) -> String { "INCRBYFLOAT \(quoted(key)) \(quoted(amount))" }
+    func text(_ quoted: KeyQuoter) -> String { "INCRBYFLOAT \(quoted(key)) \(quoted(amount))" }
 
     var redisCommand: CommandText { "INCRBYFLOAT \(key: key) \(amount)" }
 }

@@ -127,12 +127,12 @@ package struct SetString: WriteOperation {
         box == nil || timeToLive == nil
             ? .kind(1, level: 1) : .kind(Self.kindWithTTL, level: options.keepsCollectionTTL ? 3 : 2, hasTime: true)
     }
-    package var isShort: Bool { !returnsPrevious }
+    package var isBatchable: Bool { !returnsPrevious }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
     package var inlineKey: Key? { key }
 
     // A plain `SET` is so frequent that the next three members bypass `OperandCoder` for it. It encodes only zero flags and its value.
-    package var erased: AnyWrite {
+    package var typeErased: AnyWrite {
         AnyWrite(self, box == nil ? OperandSummary(keys: .one(key), byteCount: key.count + value.count + 11, hasTTL: false) : summary)
     }
 
@@ -144,12 +144,12 @@ package struct SetString: WriteOperation {
 
     package func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> AnyWrite {
         var plain = reader
-        guard box == nil, try plain.read(UInt8.self) == 0 else { return try decoded(from: &reader, firstKey: key).erased }
+        guard box == nil, try plain.read(UInt8.self) == 0 else { return try decoded(from: &reader, firstKey: key).typeErased }
         var set = self
         set.key = key
         set.value = try plain.readCounted()
         reader = plain
-        return set.erased
+        return set.typeErased
     }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -197,7 +197,7 @@ package struct SetString: WriteOperation {
             } else if let expiry = (options.timeToLive ?? .unlimited).expiry(at: rows.time) {
                 try rows.put(key, value, expiry: expiry, slot: context.slot)
             } else if try rows.remove(key) {
-                rows.note(expired: ExpiredCounts(keys: 1))
+                rows.recordRemovals(expired: ExpiredCounts(keys: 1))
             }
         }
         return .set(isApplied: isApplied, previous: previous)
@@ -210,7 +210,7 @@ package struct SetString: WriteOperation {
         }
     }
 
-    package func text(_ quoted: Quoting) -> String {
+    package func text(_ quoted: KeyQuoter) -> String {
         let option =
             switch condition {
             case .always: ""

@@ -37,7 +37,7 @@ struct SetStringsWithTTL: WriteOperation {
         "Sets the values and the TTL of one or more keys, all or nothing."
     ) { .write(try SetStringsWithTTL($0), .oneOrZero) }
 
-    var code: OperationCode { .kind(33, level: 3, hasTime: true, takesSteps: true, viewSteps: "1@t#-P") }
+    var code: OperationCode { .kind(33, level: 3, hasTime: true, mayRunInSteps: true, sqlViewLayout: "1@t#-P") }
     var name: String { "set many" }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -57,7 +57,7 @@ struct SetStringsWithTTL: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { set(SetStrings.Pair(key: key)).events(for: key) }
-    func text(_ quoted: Quoting) -> String { "MSETEX " + quoted(pairs.map(\.key)) }
+    func text(_ quoted: KeyQuoter) -> String { "MSETEX " + quoted(pairs.map(\.key)) }
 
     private func set(_ pair: SetStrings.Pair) -> SetString {
         let set = SetString(key: pair.key, value: pair.value, timeToLive: timeToLive)

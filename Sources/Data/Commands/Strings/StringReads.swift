@@ -34,7 +34,7 @@ struct GetLength: ReadOperation {
     var key: Key = []
 
     static let commands: [DataCommand] = .single(
-        "strlen", arity: 2, .fastRead, keys: .inspects, .string, since: "2.2.0", "Returns the length of a value."
+        "strlen", arity: 2, .fastRead, keys: .inspectsKey, .string, since: "2.2.0", "Returns the length of a value."
     ) { .read(GetLength(key: try $0.key(1)), .integer) }
 
     var code: OperationCode { .kind(4, level: 1) }
@@ -137,7 +137,7 @@ struct CompareStrings: ReadOperation {
     }
 
     var code: OperationCode { .kind(13) }
-    var isLinear: Bool { false }
+    var hasLinearCost: Bool { false }
     /// `LCS` may run as a procedure: its cost is the product of the two lengths, but the log's work limit would count only their sum.
     var hasProcedureFallback: Bool { true }
 

@@ -47,7 +47,7 @@ package struct SetStrings: WriteOperation {
         return try (0..<request.count / 2).map { Pair(key: try request.key(2 * $0 + 1), value: try request.value(2 * $0 + 2)) }
     }
 
-    package var code: OperationCode { onlyIfAbsent ? .kind(13, takesSteps: true) : .kind(2, level: 1, takesSteps: true) }
+    package var code: OperationCode { onlyIfAbsent ? .kind(13, mayRunInSteps: true) : .kind(2, level: 1, mayRunInSteps: true) }
     package var variants: [SetStrings] { [SetStrings(), SetStrings(onlyIfAbsent: true)] }
 
     package mutating func operands(_ coder: inout OperandCoder) { coder.list(&pairs, Pair()) { $1.operands(&$0) } }
@@ -63,7 +63,7 @@ package struct SetStrings: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
-    package func text(_ quoted: Quoting) -> String { (onlyIfAbsent ? "MSETNX " : "MSET ") + quoted(pairs.map(\.key)) }
+    package func text(_ quoted: KeyQuoter) -> String { (onlyIfAbsent ? "MSETNX " : "MSET ") + quoted(pairs.map(\.key)) }
 
     package var redisCommand: CommandText { "\(onlyIfAbsent ? "MSETNX" : "MSET") \(each: pairs, \.commandWords)" }
 }
@@ -82,7 +82,7 @@ package struct Append: WriteOperation {
     }
 
     package static let commands: [DataCommand] = .single(
-        "append", arity: 3, .fastWrite, keys: .inserts, .string, since: "2.0.0",
+        "append", arity: 3, .fastWrite, keys: .insertsIntoKey, .string, since: "2.0.0",
         "Appends to the value of a key. Creates the key if it doesn't exist."
     ) { .write(Append(key: try $0.key(1), value: try $0.value(2), resultBytesMax: UInt32(clamping: $0.parser.valueBytesMax)), .integer) }
 
@@ -103,7 +103,7 @@ package struct Append: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.string("append")] }
-    package func text(_ quoted: Quoting) -> String { "APPEND \(quoted(key)) \(quoted(value))" }
+    package func text(_ quoted: KeyQuoter) -> String { "APPEND \(quoted(key)) \(quoted(value))" }
 
     package var redisCommand: CommandText { "APPEND \(key: key) \(value)" }
 }
@@ -115,7 +115,7 @@ struct SetRange: WriteOperation {
     var part: Bytes = []
 
     static let commands: [DataCommand] = .single(
-        "setrange", arity: 4, .slowWrite, keys: .updates, .string, since: "2.2.0", complexity: "O(N)",
+        "setrange", arity: 4, .slowWrite, keys: .updatesKey, .string, since: "2.2.0", complexity: "O(N)",
         "Overwrites a part of a value, from an offset on. Creates the key if it doesn't exist."
     ) {
         let key = try $0.key(1)
@@ -148,7 +148,7 @@ struct SetRange: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.string("setrange")] }
-    func text(_ quoted: Quoting) -> String { "SETRANGE \(quoted(key)) \(offset) \(quoted(part))" }
+    func text(_ quoted: KeyQuoter) -> String { "SETRANGE \(quoted(key)) \(offset) \(quoted(part))" }
 
     var redisCommand: CommandText { "SETRANGE \(key: key) \(offset) \(part)" }
 }
@@ -175,7 +175,7 @@ package struct GetAndDelete: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
-    package func text(_ quoted: Quoting) -> String { "GETDEL \(quoted(key))" }
+    package func text(_ quoted: KeyQuoter) -> String { "GETDEL \(quoted(key))" }
 
     package var redisCommand: CommandText { "GETDEL \(key: key)" }
 }
@@ -208,7 +208,7 @@ package struct DeleteIfEqual: WriteOperation {
 
     /// A delete writes no key, so this event is used only if an earlier command of the same transaction wrote the key.
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
-    package func text(_ quoted: Quoting) -> String { "DELIFEQ \(quoted(key)) \(quoted(expected))" }
+    package func text(_ quoted: KeyQuoter) -> String { "DELIFEQ \(quoted(key)) \(quoted(expected))" }
 
     package var redisCommand: CommandText { "DELIFEQ \(key: key) \(expected)" }
 }

@@ -115,7 +115,7 @@ struct CompareAndDelete: WriteOperation {
     var comparison = ValueComparison()
 
     static let commands: [DataCommand] = .single(
-        "delex", arity: -2, .fastRemoval, keys: .deletes, .string, since: "8.4.0", "Deletes a key if its value meets a condition."
+        "delex", arity: -2, .fastRemoval, keys: .deletesFromKey, .string, since: "8.4.0", "Deletes a key if its value meets a condition."
     ) { try parse($0) }
 
     private static let form = ReplyForm.integer.withErrorText(

@@ -70,7 +70,7 @@ struct CommandStepper {
     ) throws -> Outcome? {
         // A write without a work limit runs whole: either it follows the rules of an earlier release, or it is always short.
         if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation, rules: command.rules) { return nil }
-        let limit = WorkLimit(workLeft, chargesWholeStrings: command.rules < .fourth, chargesLoadedBytes: command.rules >= .seventh)
+        let limit = WorkLimit(workLeft, chargesWholeStrings: command.rules < .level4, chargesLoadedBytes: command.rules >= .level7)
         defer { workLeft = limit.workLeft - 2 * Work.lookUp - Work.write }
         guard case .transaction(let transaction) = command.mutation, command.workMax != nil else {
             return try interpreter.perform(command, slot: slot, on: &rows, limit: command.workMax == nil ? nil : limit)
@@ -88,7 +88,7 @@ struct CommandStepper {
             guard Interpreter.hasShortAnswers(transaction, within: bytesMax) else {
                 guard command.isOrdered else { return try interpreter.perform(command, slot: slot, on: &rows) }
                 // `takesLong` makes the leader run the command. That is safe only at its own slot, before later commands can be applied.
-                if isAtOwnSlot, command.rules >= .seventh { return .failed(.takesLong) }
+                if isAtOwnSlot, command.rules >= .level7 { return .failed(.takesLong) }
                 // Use up this step's budget. Otherwise several such transactions could run back to back.
                 limit.workLeft = -Int(UInt32.max)
                 do {
@@ -115,7 +115,7 @@ struct CommandStepper {
     /// Deducts the cost of the string that the write loaded from `workLeft`, so that one step can't load many long strings into the table's
     /// batch. This applies from feature level 7 on, which either `isOrdered` or `rules >= .seventh` shows.
     private mutating func chargeForLoadedString(of write: AnyWrite, in rows: some ReadableRows) throws {
-        guard command.isOrdered || command.rules >= .seventh, exchange(&lastChargedKey, with: write.firstKey) != write.firstKey else {
+        guard command.isOrdered || command.rules >= .level7, exchange(&lastChargedKey, with: write.firstKey) != write.firstKey else {
             return
         }
         guard let state = try rows.state(of: write.firstKey), state.kind == nil else { return }
@@ -128,7 +128,7 @@ struct CommandStepper {
         -> Outcome?
     {
         guard write.mayAnswerManyElements else { return try proceed(write, &interpreter, on: &rows) }
-        if command.rules >= .seventh, write.operation.hasSameEffectInSteps {
+        if command.rules >= .level7, write.operation.hasSameEffectInSteps {
             // Running in steps estimates the answer's size differently. If it finds the answer too large, it has changed nothing, so the
             // write can still be tried whole.
             let outcome = try proceed(write, &interpreter, on: &rows)
@@ -139,7 +139,7 @@ struct CommandStepper {
         }
         let outcome = try interpreter.perform(write, slot: slot, on: &rows)
         // The work was not counted, so estimate it from the size of the answer.
-        workLeft -= 16 * Work.write + (command.rules >= .seventh ? outcome.byteCount : 0)
+        workLeft -= 16 * Work.write + (command.rules >= .level7 ? outcome.byteCount : 0)
         try interpreter.absentKeys.dropVersionsOfWrittenKeys(by: .write(write), in: rows)
         return outcome
     }

@@ -64,11 +64,11 @@ package struct DeferredCommands: Sendable {
     }
 
     /// Collections that are being built, and have no key yet.
-    package var drafts: [Collection] { running.compactMap(\.progress.write.draft) }
+    package var draftCollections: [Collection] { running.compactMap(\.progress.write.draft) }
 
     // MARK: Flushes
 
-    /// The rows that running flushes have yet to delete. The table must `hide` these rows before it serves any read.
+    /// The rows that running flushes have yet to delete. The table must `hideFlushedRows` these rows before it serves any read.
     package var flushedRows: FlushedRows {
         running.compactMap(\.flushedRows).reduce(into: FlushedRows()) { $0.add($1.database, through: $1.lastID) }
     }
@@ -102,9 +102,9 @@ package struct DeferredCommands: Sendable {
     package func overlaps(_ readWriteSet: ReadWriteSet) -> Bool {
         contains(where: readWriteSet.overlaps) || parts.locks.overlaps(readWriteSet)
     }
-    func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } || parts.locks.use(range) }
-    var isWholeDatabaseInUse: Bool { use(KeyBounds(lower: [], upper: [])) }
-    package func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
+    func isUsing(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } || parts.locks.isUsing(range) }
+    var isWholeDatabaseInUse: Bool { isUsing(KeyBounds(lower: [], upper: [])) }
+    package func isUsing(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.isUsing(key)) }
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
     /// Whether a command on these keys would wait for a cross-shard transaction, directly or behind other commands.
@@ -139,7 +139,7 @@ package struct DeferredCommands: Sendable {
     /// `undecided` if its write must be refused. With `isOrdered`, all writes wait if any of them waits for a transaction.
     func blockers(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
         var blockers: [Key: CommandFailure] = [:]
-        for key in keys where use(key) {
+        for key in keys where isUsing(key) {
             blockers[key] = parts.hasStalledLock(ReadWriteSet([key], isExclusive: true)) ? .undecided : .deferred
         }
         guard isOrdered, !blockers.isEmpty, isBlockedByLocks(ReadWriteSet(keys.filter { blockers[$0] == .deferred }, isExclusive: true))
@@ -151,7 +151,7 @@ package struct DeferredCommands: Sendable {
     }
 
     /// Which deferred commands a read has to wait for.
-    package enum Wait: Sendable {
+    package enum ReadWaitPolicy: Sendable {
         /// Wait for all deferred commands that may change the read's answer.
         case writers
         /// Wait only for commands that have already started to write. The answer is then not a snapshot at any single slot.
@@ -159,7 +159,7 @@ package struct DeferredCommands: Sendable {
     }
 
     /// Whether deferred commands or locks currently block the query.
-    package func lock(_ query: Query, for wait: Wait = .writers) -> Bool {
+    package func lock(_ query: Query, for wait: ReadWaitPolicy = .writers) -> Bool {
         guard !isIdle else { return false }
         switch query {
         case .transaction(let transaction):
@@ -185,15 +185,15 @@ package struct DeferredCommands: Sendable {
     package func hasStalledLock(_ query: Query) -> Bool { parts.hasStalledLock(ReadWriteSet(.query(query))) }
 
     /// Whether a transaction coordinator's read must be refused. Commands queued behind that transaction's own locks do not count.
-    func lock(_ read: PartRead) -> Bool {
+    func lock(_ read: ParticipantRead) -> Bool {
         guard !isIdle else { return false }
-        guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlaps(read.readWriteSet) }
+        guard let held = read.lockOwner.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlaps(read.readWriteSet) }
         return overlaps(read.readWriteSet.subtracting(held.locks), holding: held.locks)
     }
 
     /// Whether a deferred command may create or delete keys in the database. Cross-shard transactions are not checked here, since the
     /// leader makes whole-database reads wait for the prepared ones (`AllKeysReads`).
-    private func mayChangeKeySet(of database: Database?, _ wait: Wait) -> Bool {
+    private func mayChangeKeySet(of database: Database?, _ wait: ReadWaitPolicy) -> Bool {
         guard !running.isEmpty else { return false }
         if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.readWriteSet.writes(in: database) } }
         // Ignore commands that only add elements to a key that a running command is adding to. Otherwise a bulk load would block
@@ -276,11 +276,11 @@ package struct DeferredCommands: Sendable {
         var needsAnotherStep = false
         defer { mayStartWaiting = mayStartWaiting || needsAnotherStep }
         for var command in takeWaiting() {
-            if !mayStartWaiting, isReady(command) || isStalled(command) {
+            if !mayStartWaiting, canStart(command) || isBlockedByStalledLock(command) {
                 let isOrdered = command.command.isOrdered
                 let blockers = command.sharedWrites == nil ? [:] : blockers(to: command.readWriteSet.writes, isOrdered: isOrdered)
                 let isFinished = try runStep(&command, &parts, blockers)
-                if command.sharedWrites != nil, isReady(command) { needsAnotherStep = true }
+                if command.sharedWrites != nil, canStart(command) { needsAnotherStep = true }
                 mayStartWaiting = isFinished == nil
                 if isFinished == true {
                     byteCount -= command.command.byteCount
@@ -291,15 +291,15 @@ package struct DeferredCommands: Sendable {
         }
     }
 
-    func isReady(_ command: DeferredCommand) -> Bool {
+    func canStart(_ command: DeferredCommand) -> Bool {
         guard !isPredecessorBlocked(of: command.command) else { return false }
         guard command.sharedWrites != nil else { return !overlaps(command.readWriteSet) }
-        return !(command.command.isOrdered && isBlockedByLocks(command.readWriteSet)) && !command.readWriteSet.writes.allSatisfy(use)
+        return !(command.command.isOrdered && isBlockedByLocks(command.readWriteSet)) && !command.readWriteSet.writes.allSatisfy(isUsing)
     }
 
     /// Whether the command must be refused because a stalled transaction blocks it. False while its predecessor is blocked too. Each
     /// command names only its direct predecessor, so refusing this one early would let its successor overtake that predecessor.
-    private func isStalled(_ command: DeferredCommand) -> Bool {
+    private func isBlockedByStalledLock(_ command: DeferredCommand) -> Bool {
         command.command.session != .none && parts.hasStalledLock(command.readWriteSet) && !isPredecessorBlocked(of: command.command)
     }
 

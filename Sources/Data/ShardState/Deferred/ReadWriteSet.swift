@@ -6,18 +6,18 @@ package struct ReadWriteSet: Hashable, Sendable {
     private(set) var reads: KeySet = []
     private(set) var writes: KeySet = []
     /// One bit for each database that has a key in `reads` or `writes`.
-    private var databases = Databases()
+    private var databases = DatabaseMasks()
     /// One bit for each database in which any key may be read or written.
-    private var wholeDatabases = Databases()
+    private var wholeDatabases = DatabaseMasks()
     /// One bit for each database whose flushed rows are still being deleted. The deletion conflicts only with reads of the whole database.
     /// A transaction's locks never set these bits.
     private var flushedDatabases: UInt32 = 0
 
-    private struct Databases: Hashable {
+    private struct DatabaseMasks: Hashable {
         var read: UInt32 = 0
         var written: UInt32 = 0
 
-        mutating func formUnion(_ other: Databases) {
+        mutating func formUnion(_ other: DatabaseMasks) {
             read = read | other.read
             written = written | other.written
         }
@@ -37,13 +37,13 @@ package struct ReadWriteSet: Hashable, Sendable {
 
     package static func allKeys(isExclusive: Bool) -> ReadWriteSet {
         var readWriteSet = ReadWriteSet()
-        readWriteSet.wholeDatabases = Databases(read: allDatabases, written: isExclusive ? allDatabases : 0)
+        readWriteSet.wholeDatabases = DatabaseMasks(read: allDatabases, written: isExclusive ? allDatabases : 0)
         return readWriteSet
     }
 
-    init(deletingRowsOf database: Database) { flushedDatabases = Self.bit(database) }
+    init(deletingRowsOf database: Database) { flushedDatabases = Self.mask(database) }
 
-    private static func bit(_ database: Database) -> UInt32 { 1 << UInt32(database.number) }
+    private static func mask(_ database: Database) -> UInt32 { 1 << UInt32(database.number) }
 
     private mutating func add(_ command: Command) {
         switch command {
@@ -70,18 +70,18 @@ package struct ReadWriteSet: Hashable, Sendable {
         if operation.hasKeyPatterns { wholeDatabases.read |= databases.read }
         if operation is Restore { wholeDatabases.read |= Self.draftCollectionsBit }
         if let flush = operation as? Flush {
-            wholeDatabases.written |= flush.database.map { Self.bit($0) | Self.draftCollectionsBit } ?? Self.allDatabases
+            wholeDatabases.written |= flush.database.map { Self.mask($0) | Self.draftCollectionsBit } ?? Self.allDatabases
         }
     }
 
     mutating func read(_ key: Key) {
         reads.insert(key)
-        databases.read |= Self.bit(Database(of: key))
+        databases.read |= Self.mask(Database(of: key))
     }
 
     package mutating func write(_ key: Key) {
         writes.insert(key)
-        databases.written |= Self.bit(Database(of: key))
+        databases.written |= Self.mask(Database(of: key))
     }
 
     package mutating func formUnion(_ other: ReadWriteSet) {
@@ -98,7 +98,7 @@ package struct ReadWriteSet: Hashable, Sendable {
         for key in reads where !held.uses(key) { rest.read(key) }
         for key in writes where !held.writes(key) { rest.write(key) }
         let own = held.wholeDatabases
-        rest.wholeDatabases = Databases(
+        rest.wholeDatabases = DatabaseMasks(
             read: wholeDatabases.read & ~(own.read | own.written), written: wholeDatabases.written & ~own.written)
         return rest
     }
@@ -106,7 +106,7 @@ package struct ReadWriteSet: Hashable, Sendable {
     /// The explicitly named keys, in no particular order.
     package var keys: [Key] { Array(reads.union(writes)) }
 
-    var hasOnlyNamedKeys: Bool { wholeDatabases == Databases() }
+    var hasOnlyNamedKeys: Bool { wholeDatabases == DatabaseMasks() }
 
     /// The locks, sorted by key. A nil key is a lock on whole databases.
     package var locks: [(key: Key?, isExclusive: Bool)] {
@@ -116,7 +116,7 @@ package struct ReadWriteSet: Hashable, Sendable {
     package func overlaps(_ other: ReadWriteSet) -> Bool { writesKeysUsedBy(other) || other.writesKeysUsedBy(self) }
 
     /// Whether this set and `other` may read the same key.
-    package func sharesReads(_ other: ReadWriteSet) -> Bool {
+    package func mayReadSameKey(_ other: ReadWriteSet) -> Bool {
         wholeDatabases.read & (other.wholeDatabases.read | other.databases.read) != 0 || databases.read & other.wholeDatabases.read != 0
             || !reads.isDisjoint(with: other.reads)
     }
@@ -130,10 +130,10 @@ package struct ReadWriteSet: Hashable, Sendable {
     }
 
     package func uses(_ key: Key) -> Bool {
-        (wholeDatabases.read | wholeDatabases.written) & Self.bit(Database(of: key)) != 0 || writes.contains(key) || reads.contains(key)
+        (wholeDatabases.read | wholeDatabases.written) & Self.mask(Database(of: key)) != 0 || writes.contains(key) || reads.contains(key)
     }
 
-    package func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.bit(Database(of: key)) != 0 || writes.contains(key) }
+    package func writes(_ key: Key) -> Bool { wholeDatabases.written & Self.mask(Database(of: key)) != 0 || writes.contains(key) }
 
     package var usesWholeDatabase: Bool {
         (wholeDatabases.read | wholeDatabases.written | flushedDatabases) & ~Self.draftCollectionsBit != 0
@@ -146,7 +146,7 @@ package struct ReadWriteSet: Hashable, Sendable {
 
     /// Whether this set may write a key of `database`, or of any database if that is nil.
     func writes(in database: Database?) -> Bool {
-        (databases.written | wholeDatabases.written | flushedDatabases) & (database.map(Self.bit) ?? .max) != 0
+        (databases.written | wholeDatabases.written | flushedDatabases) & (database.map(Self.mask) ?? .max) != 0
     }
 
     var writesSeveralKeys: Bool { writes.count > 1 || wholeDatabases.written | flushedDatabases != 0 }
@@ -166,6 +166,6 @@ extension ReadWriteSet: ByteForm {
     package init(from reader: inout ByteReader) throws(CodingError) {
         for key in try reader.readList() { read(key) }
         for key in try reader.readList() { write(key) }
-        wholeDatabases = Databases(read: try reader.read(), written: try reader.read())
+        wholeDatabases = DatabaseMasks(read: try reader.read(), written: try reader.read())
     }
 }

@@ -8,13 +8,13 @@ package struct Session: Hashable, Sendable {
     package private(set) var timeToLive: UInt64
     /// The stamp of the session's latest command. For a closed session, the stamp at which it would have expired. It never decreases.
     package private(set) var lastStamp: UInt64
-    package private(set) var kept: SessionOutcomeCache
+    package private(set) var outcomeCache: SessionOutcomeCache
 
     init(id: SessionID, timeToLive: UInt64, stamp: UInt64, answeredBelow: UInt64) {
         self.id = id
         self.timeToLive = timeToLive
         lastStamp = stamp
-        kept = SessionOutcomeCache(base: max(1, answeredBelow))
+        outcomeCache = SessionOutcomeCache(base: max(1, answeredBelow))
     }
 
     package func isExpired(at stamp: UInt64) -> Bool {
@@ -34,36 +34,37 @@ package struct Session: Hashable, Sendable {
     /// Renews the session, and forgets the outcomes below `answeredBelow`, since the client has these answers.
     mutating func renew(at stamp: UInt64, answeredBelow: UInt64) {
         lastStamp = max(lastStamp, stamp)
-        kept.forget(below: answeredBelow)
+        outcomeCache.forget(below: answeredBelow)
     }
 
     /// Returns the outcome of a command that must be refused or was already applied. Returns nil if the command should be applied.
     func knownOutcome(_ sequence: UInt64, after previous: UInt64) -> Outcome? {
-        if kept.hasForgotten(sequence) { return .failed(.alreadyAnswered) }
-        if let outcome = kept[sequence] { return outcome }
-        if kept.isUnapplied(previous) { return .failed(.outOfOrder) }
+        if outcomeCache.hasForgotten(sequence) { return .failed(.alreadyAnswered) }
+        if let outcome = outcomeCache[sequence] { return outcome }
+        if outcomeCache.isUnapplied(previous) { return .failed(.outOfOrder) }
         // The size limit exempts the lowest unanswered command, since the outcomes of later ones can't be dropped until it is answered.
-        let isTooFarAhead = sequence > kept.base && sequence - kept.base >= UInt64(Sessions.outcomesMax)
-        if isTooFarAhead || kept.byteCount >= Sessions.outcomeBytesMax && sequence > kept.lowestUnanswered {
+        let isTooFarAhead = sequence > outcomeCache.base && sequence - outcomeCache.base >= UInt64(Sessions.sequenceDistanceMax)
+        if isTooFarAhead || outcomeCache.byteCount >= Sessions.outcomeBytesMax && sequence > outcomeCache.lowestUnanswered {
             return .failed(.sessionFull)
         }
         return nil
     }
 
-    mutating func forget(below sequence: UInt64, except unanswered: [UInt64]) { kept.forget(below: sequence, except: unanswered) }
+    mutating func forget(below sequence: UInt64, except unanswered: [UInt64]) { outcomeCache.forget(below: sequence, except: unanswered) }
 
-    mutating func keep(_ outcome: Outcome, for sequence: UInt64) { kept.keep(outcome, for: sequence) }
+    mutating func keep(_ outcome: Outcome, for sequence: UInt64) { outcomeCache.keep(outcome, for: sequence) }
 }
 
 extension Session {
     var record: SessionRecord {
-        SessionRecord(id: id, timeToLive: timeToLive, lastStamp: lastStamp, answeredBelow: kept.base, results: kept.bytes)
+        SessionRecord(id: id, timeToLive: timeToLive, lastStamp: lastStamp, answeredBelow: outcomeCache.base, results: outcomeCache.bytes)
     }
 
     init(record: SessionRecord) throws(CodingError) {
         id = record.id
         timeToLive = record.timeToLive
         lastStamp = record.lastStamp
-        kept = try SessionOutcomeCache(base: record.answeredBelow, bytes: record.results, widthMax: Sessions.outcomesMax)
+        outcomeCache = try SessionOutcomeCache(
+            base: record.answeredBelow, bytes: record.results, usedCellsMax: Sessions.sequenceDistanceMax)
     }
 }

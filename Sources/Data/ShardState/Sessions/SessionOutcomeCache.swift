@@ -11,10 +11,10 @@ package struct SessionOutcomeCache: Sendable {
         var outcome: Outcome?
     }
 
-    /// The client has its answers to all sequence numbers below this one, except for those in `overtaken`.
+    /// The client has its answers to all sequence numbers below this one, except for those in `overtakenCommands`.
     package private(set) var base: UInt64
     /// The commands below `base` that still await their answers, in ascending order. Many later commands have overtaken them.
-    private var overtaken: [OvertakenCommand] = []
+    private var overtakenCommands: [OvertakenCommand] = []
     /// The outcome of sequence `base + i` is at index `firstUsedCellIndex + i`. The cells before `firstUsedCellIndex` are unused.
     private var cells: [Outcome?] = []
     private var firstUsedCellIndex = 0
@@ -26,16 +26,16 @@ package struct SessionOutcomeCache: Sendable {
     package init(base: UInt64) { self.base = base }
 
     /// The number of cells in use, starting at `base`. The last of them always has an outcome.
-    package var width: Int { cells.count - firstUsedCellIndex }
+    package var usedCellCount: Int { cells.count - firstUsedCellIndex }
 
     /// The stored outcome of the command with this sequence number, if there is one.
     package subscript(_ sequence: UInt64) -> Outcome? {
-        guard sequence >= base else { return indexOfOvertaken(sequence).flatMap { overtaken[$0].outcome } }
-        return sequence - base < UInt64(width) ? cells[firstUsedCellIndex + Int(sequence - base)] : nil
+        guard sequence >= base else { return indexOfOvertaken(sequence).flatMap { overtakenCommands[$0].outcome } }
+        return sequence - base < UInt64(usedCellCount) ? cells[firstUsedCellIndex + Int(sequence - base)] : nil
     }
 
     /// The lowest sequence that the client may still wait for.
-    var lowestUnanswered: UInt64 { overtaken.first?.sequence ?? base }
+    var lowestUnanswered: UInt64 { overtakenCommands.first?.sequence ?? base }
 
     /// Whether the client has its answer to this sequence, or has given up on it.
     func hasForgotten(_ sequence: UInt64) -> Bool { sequence < base && indexOfOvertaken(sequence) == nil }
@@ -44,18 +44,18 @@ package struct SessionOutcomeCache: Sendable {
     package func isUnapplied(_ sequence: UInt64) -> Bool { !hasForgotten(sequence) && self[sequence] == nil }
 
     private func indexOfOvertaken(_ sequence: UInt64) -> Int? {
-        guard !overtaken.isEmpty else { return nil }
-        let index = overtaken.partitioningIndex { $0.sequence >= sequence }
-        return index < overtaken.count && overtaken[index].sequence == sequence ? index : nil
+        guard !overtakenCommands.isEmpty else { return nil }
+        let index = overtakenCommands.partitioningIndex { $0.sequence >= sequence }
+        return index < overtakenCommands.count && overtakenCommands[index].sequence == sequence ? index : nil
     }
 
     /// Stores an outcome. `isUnapplied(sequence)` must be true, and the caller must limit how far `sequence` is ahead of `base`.
     package mutating func keep(_ outcome: Outcome, for sequence: UInt64) {
         precondition(self[sequence] == nil, "a sequence keeps one outcome")
         byteCount += outcome.byteCount
-        if sequence < base, let index = indexOfOvertaken(sequence) { return overtaken[index].outcome = outcome }
+        if sequence < base, let index = indexOfOvertaken(sequence) { return overtakenCommands[index].outcome = outcome }
         let index = Int(sequence - base)
-        while width <= index { cells.append(nil) }
+        while usedCellCount <= index { cells.append(nil) }
         cells[firstUsedCellIndex + index] = outcome
     }
 
@@ -66,19 +66,19 @@ package struct SessionOutcomeCache: Sendable {
         }
         forget(below: sequence)
         for case let outcome? in staying.map(\.outcome) { byteCount += outcome.byteCount }
-        staying += overtaken
-        overtaken = staying
+        staying += overtakenCommands
+        overtakenCommands = staying
     }
 
     /// Forgets all outcomes below `sequence`. `base` never moves back.
     package mutating func forget(below sequence: UInt64) {
-        if !overtaken.isEmpty, overtaken[0].sequence < sequence {
-            let count = overtaken.partitioningIndex { $0.sequence >= sequence }
-            for case let outcome? in overtaken[..<count].map(\.outcome) { byteCount -= outcome.byteCount }
-            overtaken.removeFirst(count)
+        if !overtakenCommands.isEmpty, overtakenCommands[0].sequence < sequence {
+            let count = overtakenCommands.partitioningIndex { $0.sequence >= sequence }
+            for case let outcome? in overtakenCommands[..<count].map(\.outcome) { byteCount -= outcome.byteCount }
+            overtakenCommands.removeFirst(count)
         }
         guard sequence > base else { return }
-        let count = Int(min(sequence - base, UInt64(width)))
+        let count = Int(min(sequence - base, UInt64(usedCellCount)))
         for index in firstUsedCellIndex..<firstUsedCellIndex + count {
             if let outcome = cells[index] { byteCount -= outcome.byteCount }
             cells[index] = nil
@@ -88,7 +88,7 @@ package struct SessionOutcomeCache: Sendable {
         if firstUsedCellIndex == cells.count {
             cells.removeAll(keepingCapacity: true)
             firstUsedCellIndex = 0
-        } else if firstUsedCellIndex > Self.unusedCellsMax, firstUsedCellIndex > width {
+        } else if firstUsedCellIndex > Self.unusedCellsMax, firstUsedCellIndex > usedCellCount {
             cells.removeFirst(firstUsedCellIndex)
             firstUsedCellIndex = 0
         }
@@ -98,7 +98,7 @@ package struct SessionOutcomeCache: Sendable {
 /// Two values are equal if they keep the same outcomes, whatever their `firstUsedCellIndex`.
 extension SessionOutcomeCache: Hashable {
     package static func == (left: SessionOutcomeCache, right: SessionOutcomeCache) -> Bool {
-        left.base == right.base && left.overtaken == right.overtaken
+        left.base == right.base && left.overtakenCommands == right.overtakenCommands
             && left.cells[left.firstUsedCellIndex...] == right.cells[right.firstUsedCellIndex...]
     }
 
@@ -116,13 +116,13 @@ extension SessionOutcomeCache: Hashable {
 /// sequence (u64) and its optional outcome.
 extension SessionOutcomeCache {
     private static let version: UInt8 = 1
-    private static let overtakenVersion: UInt8 = 2
+    private static let versionWithOvertaken: UInt8 = 2
 
     package var bytes: [UInt8] {
-        var writer = ByteWriter(capacity: 16 + width * 4 + byteCount / 2)
-        writer.write(overtaken.isEmpty ? Self.version : Self.overtakenVersion)
-        if !overtaken.isEmpty {
-            writer.write(list: overtaken) { writer, command in
+        var writer = ByteWriter(capacity: 16 + usedCellCount * 4 + byteCount / 2)
+        writer.write(overtakenCommands.isEmpty ? Self.version : Self.versionWithOvertaken)
+        if !overtakenCommands.isEmpty {
+            writer.write(list: overtakenCommands) { writer, command in
                 writer.write(command.sequence)
                 writer.write(optional: command.outcome?.bytes)
             }
@@ -141,23 +141,23 @@ extension SessionOutcomeCache {
         return writer.bytes
     }
 
-    /// Decodes the outcomes. Throws if `width` would exceed `widthMax`.
-    package init(base: UInt64, bytes: [UInt8], widthMax: Int) throws(CodingError) {
+    /// Decodes the outcomes. Throws if `usedCellCount` would exceed `usedCellsMax`.
+    package init(base: UInt64, bytes: [UInt8], usedCellsMax: Int) throws(CodingError) {
         self = try ByteReader.reading(bytes) { (reader) throws(CodingError) in
             var kept = SessionOutcomeCache(base: base)
             let version = try reader.read(UInt8.self)
-            guard version == Self.version || version == Self.overtakenVersion else { throw .unknownVersion(version) }
+            guard version == Self.version || version == Self.versionWithOvertaken else { throw .unknownVersion(version) }
             for _ in 0..<(version == Self.version ? 0 : try reader.readCount()) {
                 let sequence = try reader.read(UInt64.self)
-                guard sequence < base, sequence > kept.overtaken.last?.sequence ?? 0 else { throw .malformed("a kept sequence") }
-                kept.overtaken.append(OvertakenCommand(sequence: sequence))
+                guard sequence < base, sequence > kept.overtakenCommands.last?.sequence ?? 0 else { throw .malformed("a kept sequence") }
+                kept.overtakenCommands.append(OvertakenCommand(sequence: sequence))
                 if let bytes = try reader.readOptional() { kept.keep(try Outcome(bytes: bytes), for: sequence) }
             }
             let count = try reader.readCount()
             for _ in 0..<count {
                 let gap = try reader.readVarint()
-                guard gap < UInt64(widthMax), Int(gap) < widthMax - kept.width else { throw .malformed("a kept sequence") }
-                let (sequence, overflows) = base.addingReportingOverflow(UInt64(kept.width) + gap)
+                guard gap < UInt64(usedCellsMax), Int(gap) < usedCellsMax - kept.usedCellCount else { throw .malformed("a kept sequence") }
+                let (sequence, overflows) = base.addingReportingOverflow(UInt64(kept.usedCellCount) + gap)
                 guard !overflows else { throw .malformed("a kept sequence") }
                 kept.keep(try Outcome(from: &reader), for: sequence)
             }

@@ -8,7 +8,7 @@ package import DecreeRows
 /// forgotten it, so it is never applied twice.
 package struct Sessions: Sendable {
     /// How far a command's sequence number may be ahead of its session's `SessionOutcomeCache.base`.
-    package static let outcomesMax = 8192
+    package static let sequenceDistanceMax = 8192
     /// The limit on one session's kept outcomes. At the limit, the session refuses new commands. The last outcome may exceed it.
     package static let outcomeBytesMax = 16 << 20
     /// The maximum number of open sessions. Each node process opens up to three, and they are not closed when it exits.
@@ -83,7 +83,7 @@ package struct Sessions: Sendable {
         if case .failed(let failure) = outcome, failure == .outOfOrder || failure == .takesLong { return }
         var stored = outcome
         if command.isPipelinedRead {
-            let remaining = min(Self.keptReadBytesMax.each, Self.keptReadBytesMax.all - entries[index].session.kept.byteCount)
+            let remaining = min(Self.keptReadBytesMax.each, Self.keptReadBytesMax.all - entries[index].session.outcomeCache.byteCount)
             // Store an error instead of an oversized answer. Storing nothing would let a retry read again, and see later writes.
             if outcome.byteCount > remaining { stored = .failed(.alreadyAnswered) }
         }

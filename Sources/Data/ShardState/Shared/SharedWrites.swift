@@ -24,7 +24,7 @@ package struct SharedWrites: Sendable {
 
     package init(_ writes: [AnyWrite]) { self.writes = writes }
 
-    package static func admits(_ write: AnyWrite) -> Bool { write.isShort && write.byteCount <= writeBytesMax }
+    package static func canInclude(_ write: AnyWrite) -> Bool { write.isBatchable && write.byteCount <= writeBytesMax }
 
     var keys: [Key] { writes.map(\.firstKey) }
     var byteCount: Int { writes.reduce(16) { $0 + $1.byteCount + 5 } }
@@ -48,7 +48,7 @@ package struct SharedWrites: Sendable {
         try Self.forEachWrite(in: &reader) { (kind, key, rest) throws(CodingError) in
             let write = try Mutation.write(kind: kind, firstKey: Key(key), restFrom: &rest)
             try rest.finish()
-            guard write.isShort else { throw .malformed("a long write in a shared entry") }
+            guard write.isBatchable else { throw .malformed("a long write in a shared entry") }
             writes.append(write)
         }
         self.writes = writes

@@ -7,7 +7,7 @@ struct SharedWritesStepper {
     /// If a hash has more expired fields than this, removing them may take several steps.
     private static let expiredFieldsMax = 32
 
-    private let shared: SharedWrites
+    private let sharedWrites: SharedWrites
     private let command: SessionCommand
     private let slot: UInt64
     /// The entry's progress. It holds one outcome for each write, which is `deferred` while that write waits.
@@ -15,9 +15,9 @@ struct SharedWritesStepper {
     private(set) var workLeft: Int
 
     /// `slot` is the shared entry's slot. `workLeft` limits only the work of removing expired fields, and of setting TTLs on long strings.
-    init(_ shared: SharedWrites, of command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, workLeft: Int) {
-        if progress.outcomes.isEmpty { progress.outcomes = Array(repeating: .failed(.deferred), count: shared.writes.count) }
-        self.shared = shared
+    init(_ sharedWrites: SharedWrites, of command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, workLeft: Int) {
+        if progress.outcomes.isEmpty { progress.outcomes = Array(repeating: .failed(.deferred), count: sharedWrites.writes.count) }
+        self.sharedWrites = sharedWrites
         self.command = command
         self.slot = slot
         self.progress = progress
@@ -34,12 +34,12 @@ struct SharedWritesStepper {
         defer { rows.advance(to: now) }
         interpreter.adoptRules(of: command)
         defer { interpreter.adoptRules(of: nil) }
-        let servesAll = interpreter.transfers.servesAll
+        let servesAllKeys = interpreter.transfers.servesAllKeys
         var blockers = locks
-        for (index, write) in shared.writes.enumerated() {
+        for (index, write) in sharedWrites.writes.enumerated() {
             guard case .failed(.deferred) = progress.outcomes[index] else { continue }
             let key = write.firstKey
-            if !servesAll, !interpreter.transfers.serves(key) { blockers[key] = .keysElsewhere }
+            if !servesAllKeys, !interpreter.transfers.serves(key) { blockers[key] = .keysElsewhere }
             if blockers[key] == nil, try !drainExpiredFields(for: write, in: &rows, report: report) { blockers[key] = .deferred }
             if blockers[key] == nil, write.hasTTL, try !chargeForTTLRewrite(by: write, in: rows) { blockers[key] = .deferred }
             if let blocker = blockers[key] {

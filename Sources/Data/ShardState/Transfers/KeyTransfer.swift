@@ -36,9 +36,10 @@ package struct KeyTransfer: Hashable, Sendable {
     /// For an incoming transfer, the source shard's slot count at the handover. It offsets `WATCH` versions (`KeyTransfers.modifiedSlot`).
     package internal(set) var sourceSlotCount: UInt64
     /// The counts of the moving rows. Empty for a split below feature level 8.
-    package internal(set) var copy: Copy
+    package internal(set) var copy: CopyCounts
 
-    package init(_ link: Link, keys: KeyBounds, attempt: UInt64, stage: Stage, sourceSlotCount: UInt64 = 0, copy: Copy = Copy()) {
+    package init(_ link: Link, keys: KeyBounds, attempt: UInt64, stage: Stage, sourceSlotCount: UInt64 = 0, copy: CopyCounts = CopyCounts())
+    {
         self.link = link
         self.keys = keys
         self.attempt = attempt
@@ -70,7 +71,7 @@ extension KeyTransfer.Stage: Comparable {
 }
 
 extension KeyTransfer.Link {
-    private static let shardCount: Int64 = 1 << 32
+    private static let linkKindOffset: Int64 = 1 << 32
 
     var isMergeFrom: Bool { if case .mergeFrom = self { true } else { false } }
 
@@ -79,8 +80,8 @@ extension KeyTransfer.Link {
         switch self {
         case .first: -1
         case .split(let shard): Int64(shard)
-        case .mergeInto(let shard): Int64(shard) + Self.shardCount
-        case .mergeFrom(let shard): Int64(shard) + 2 * Self.shardCount
+        case .mergeInto(let shard): Int64(shard) + Self.linkKindOffset
+        case .mergeFrom(let shard): Int64(shard) + 2 * Self.linkKindOffset
         }
     }
 
@@ -94,7 +95,7 @@ extension KeyTransfer.Link {
 }
 
 /// The byte form: the link's number + 1 as a varint; the lower bound; the optional upper bound; attempt u64, stage u8, slots u64. The
-/// `Copy` follows for an incoming merge, and for any other transfer if bit 7 of the stage is set.
+/// `CopyCounts` follows for an incoming merge, and for any other transfer if bit 7 of the stage is set.
 extension KeyTransfer: ByteForm {
     private static let hasCopyFlag: UInt8 = 0x80
 
@@ -118,6 +119,6 @@ extension KeyTransfer: ByteForm {
         let marked = try reader.read(UInt8.self)
         guard let stage = Stage(rawValue: marked & ~Self.hasCopyFlag) else { throw .malformed("the stage of a transfer") }
         self.init(link, keys: keys, attempt: attempt, stage: stage, sourceSlotCount: try reader.read())
-        if marked != stage.rawValue || link.isMergeFrom { copy = try Copy(from: &reader) }
+        if marked != stage.rawValue || link.isMergeFrom { copy = try CopyCounts(from: &reader) }
     }
 }

@@ -2,7 +2,7 @@ import DecreeCommands
 import DecreeRows
 
 extension KeyTransfers {
-    private typealias Copy = KeyTransfer.Copy
+    private typealias CopyCounts = KeyTransfer.CopyCounts
 
     /// Applies `command` to the transfers and to `rows`. A `.libraries` command gets here only if its attempt is outdated, since
     /// `StateMachine` applies the others.
@@ -12,7 +12,7 @@ extension KeyTransfers {
         switch step {
         case .claim(let keys, let isAwaited):
             // Only an empty shard may start to await keys, since the split that brings them first deletes all of the shard's rows.
-            let mayClaim = isAwaited ? incoming == nil && rows.count == 0 : incoming?.isInitialRange ?? true
+            let mayClaim = isAwaited ? initialTransfer == nil && rows.count == 0 : initialTransfer?.isInitialRange ?? true
             if mayClaim { self[.first] = KeyTransfer(.first, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
             return .done
         case .restoreRanges(let transfers):
@@ -35,9 +35,9 @@ extension KeyTransfers {
         case .prepare(let attempt, let keys, let keepsSizes) where link != .first:
             return try prepareMerge(link, attempt, keys, keepsSizes: keepsSizes, rows)
         case .prepare(let attempt, let keys, _):
-            if let incoming {
-                if incoming.stage >= .handedOver { return .integer(1) }
-                guard attempt > incoming.attempt else { return .failed(.transferOutdated) }
+            if let initialTransfer {
+                if initialTransfer.stage >= .handedOver { return .integer(1) }
+                guard attempt > initialTransfer.attempt else { return .failed(.transferOutdated) }
             } else if rows.count > 0 {
                 return .failed(.shardNotEmpty)
             }
@@ -54,18 +54,18 @@ extension KeyTransfers {
         case .put(let attempt, let parts, let ignoresExpiry):
             guard isCopying(attempt, link) else { return .failed(.transferOutdated) }
             let time = rows.time
-            let sizes = link == .first ? nil : Copy.sizes(of: rows)
+            let sizes = link == .first ? nil : CopyCounts.sizes(of: rows)
             if ignoresExpiry { rows.clearTime() }
             defer { rows.advance(to: time) }
             for part in parts { guard try Self.writeTransferredRow(part, slot: slot, on: &rows) else { return .failed(.transferOutdated) } }
             if let sizes, let copied = self[link]?.copy.sizes {
-                self[link]?.copy.sizes = zip(copied, zip(Copy.sizes(of: rows), sizes)).map { $0 &+ $1.0 &- $1.1 }
+                self[link]?.copy.sizes = zip(copied, zip(CopyCounts.sizes(of: rows), sizes)).map { $0 &+ $1.0 &- $1.1 }
                 self[link]?.copy.updateLastRowID(of: rows)
             }
             return .done
         case .open(let attempt, let time, let sourceSlotCount, let recordsSizes):
             guard self[link]?.attempt == attempt, self[link]?.stage != .calledOff else { return .failed(.transferOutdated) }
-            if recordsSizes, link == .first, isCopying(attempt) { self[link]?.copy.sizes = Copy.sizes(of: rows) }
+            if recordsSizes, link == .first, isCopying(attempt) { self[link]?.copy.sizes = CopyCounts.sizes(of: rows) }
             // Adopt the source shard's time, so that keys that had expired there stay expired.
             rows.advance(to: time)
             self[link]?.stage = .handedOver
@@ -78,13 +78,13 @@ extension KeyTransfers {
         let existing = self[link]
         let stage = existing?.stage ?? .copying
         // A shard may give away only keys that it has received. To merge into another shard, it must know its own range.
-        let knowsKeys: Bool = if case .mergeInto = link { incoming != nil } else { true }
+        let knowsKeys: Bool = if case .mergeInto = link { initialTransfer != nil } else { true }
         guard stage != .copying || knowsKeys && hasReceived(keys) else { return .failed(.keysElsewhere) }
         // Exceed the recorded attempt number too: `restoreRanges` sets it above any number that the shard's lost group used.
         let attempt = max(slot, (existing?.attempt ?? 0) &+ 1)
         self[link] = KeyTransfer(
             link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: attempt, stage: stage,
-            copy: existing?.copy ?? Copy())
+            copy: existing?.copy ?? CopyCounts())
         return .integers([Int64(clamping: attempt), Int64(stage.rawValue)])
     }
 
@@ -98,7 +98,7 @@ extension KeyTransfers {
         }
         let next = try Self.removeRows(of: &transfer, after: id, from: &rows)
         transfer.stage = next == 0 ? .finished : .handedOver
-        if next == 0 { transfer.copy = Copy() }
+        if next == 0 { transfer.copy = CopyCounts() }
         self[link] = transfer
         return .integer(Int64(clamping: next))
     }
@@ -112,14 +112,14 @@ extension KeyTransfers {
         // Refuse until this shard has its initial keys, since a split could still empty it. Also refuse a range that is not adjacent, since
         // a command with a key pattern is checked only at the two ends of the pattern's range.
         let lowest = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
-        guard incoming?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
-        var copy = Copy()
-        if keepsSizes, let earlier = existing?.copy, earlier.isComplete {
+        guard initialTransfer?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
+        var copy = CopyCounts()
+        if keepsSizes, let earlier = existing?.copy, earlier.hasAllColumns {
             copy = earlier
             try copy.forgetFlushedRows(of: rows)
         } else {
             copy.largestRowIDBeforeMerge = existing?.copy.largestRowIDBeforeMerge ?? rows.largestID
-            copy.sizes = Array(repeating: 0, count: keepsSizes && existing == nil ? Copy.fullSizesLength : Database.count)
+            copy.sizes = Array(repeating: 0, count: keepsSizes && existing == nil ? CopyCounts.fullSizesLength : Database.count)
         }
         self[link] = KeyTransfer(link, keys: keys, attempt: attempt, stage: .copying, copy: copy)
         return .integer(0)
@@ -132,9 +132,9 @@ extension KeyTransfers {
     private static func removeRows(of transfer: inout KeyTransfer, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
         try transfer.copy.forgetFlushedRows(of: rows)
         let page = try rows.keys(after: id, limit: rowsExaminedPerStepMax)
-        let before = Copy.sizes(of: rows)
+        let before = CopyCounts.sizes(of: rows)
         for row in page where transfer.keys.contains(row.key) { _ = try rows.remove(row.key) }
-        let removed = zip(before, Copy.sizes(of: rows)).map { $0 - min($0, $1) }
+        let removed = zip(before, CopyCounts.sizes(of: rows)).map { $0 - min($0, $1) }
         transfer.copy.sizes = zip(transfer.copy.sizes, removed).map { $0 - min($0, $1) }
         return page.count < rowsExaminedPerStepMax ? 0 : page.last?.id ?? 0
     }
@@ -144,10 +144,10 @@ extension KeyTransfers {
         switch part {
         case .removed(let key): _ = try rows.remove(key)
         case .string(let key, let value, let expiresAt, let former):
-            let slot = storedSlot(former: former, own: slot)
+            let slot = transferredModifiedSlot(former: former, own: slot)
             try rows.put(key, value, expiry: expiresAt.map { .at($0) } ?? .never, slot: slot)
         case .collection(let key, let source, let expiresAt, let isNew, let former):
-            let slot = storedSlot(former: former, own: slot)
+            let slot = transferredModifiedSlot(former: former, own: slot)
             if isNew { _ = try rows.remove(key) }
             guard var collection = isNew ? Collection(kind: source.kind, id: rows.nextCollectionID) : try existingCollection(key, rows)
             else {

@@ -10,11 +10,11 @@ package struct KeyTransfers: Hashable, Sendable {
     /// The transfers, sorted by link.
     package let all: [KeyTransfer]
     /// Whether the shard serves every key, as most shards of small clusters do. A command's keys then need no check.
-    let servesAll: Bool
+    let servesAllKeys: Bool
 
     package init(_ all: [KeyTransfer] = []) {
         self.all = all.sorted { $0.link < $1.link }
-        servesAll = all.allSatisfy { $0.hasArrived && $0.keys == .all }
+        servesAllKeys = all.allSatisfy { $0.hasArrived && $0.keys == .all }
     }
 
     /// The transfers of a shard that has had `keys` from the beginning.
@@ -23,7 +23,7 @@ package struct KeyTransfers: Hashable, Sendable {
     }
 
     /// Whether the shard's initial keys are still coming from another shard.
-    var isAwaitingInitialKeys: Bool { incoming.map { $0.stage < .handedOver } ?? false }
+    var isAwaitingInitialKeys: Bool { initialTransfer.map { $0.stage < .handedOver } ?? false }
 
     /// Whether `attempt` is the transfer's current attempt and is still copying, so that it may write rows into this shard.
     func isCopying(_ attempt: UInt64, _ link: KeyTransfer.Link = .first) -> Bool {
@@ -31,7 +31,7 @@ package struct KeyTransfers: Hashable, Sendable {
     }
 
     /// The transfer that records the shard's initial key range. Below feature level 3 it exists only if a split brought keys here.
-    package var incoming: KeyTransfer? { all.first.flatMap { $0.link == .first ? $0 : nil } }
+    package var initialTransfer: KeyTransfer? { all.first.flatMap { $0.link == .first ? $0 : nil } }
 
     /// The merge that moves all of this shard's remaining keys to another shard, if there is one.
     package var merge: KeyTransfer? { all.first { if case .mergeInto = $0.link { true } else { false } } }
@@ -47,7 +47,9 @@ package struct KeyTransfers: Hashable, Sendable {
         }
     }
 
-    package func serves(_ key: [UInt8]) -> Bool { servesAll || hasReceived(key) && !all.contains { $0.hasLeft && $0.keys.contains(key) } }
+    package func serves(_ key: [UInt8]) -> Bool {
+        servesAllKeys || hasReceived(key) && !all.contains { $0.hasLeft && $0.keys.contains(key) }
+    }
 
     private func hasReceived(_ key: [UInt8]) -> Bool { all.first?.link != .first || incomingTransfer(of: key) != nil }
 
@@ -59,7 +61,7 @@ package struct KeyTransfers: Hashable, Sendable {
     }
 
     private var receivedRanges: [KeyBounds] {
-        incoming == nil ? [.all] : all.filter(\.hasArrived).map(\.keys).sorted { $0.lower.precedes($1.lower) }
+        initialTransfer == nil ? [.all] : all.filter(\.hasArrived).map(\.keys).sorted { $0.lower.precedes($1.lower) }
     }
 
     /// Whether no key in these ranges has left the shard, and its initial keys have arrived.
@@ -79,13 +81,13 @@ package struct KeyTransfers: Hashable, Sendable {
     }
 
     /// Returns one of the database's counts, such as its number of keys. Rows of keys that the shard does not serve are left out.
-    func size(_ column: KeyTransfer.Copy.Column, in database: Database, of rows: some ReadableRows) throws -> Int64 {
+    func size(_ column: KeyTransfer.CopyCounts.Column, in database: Database, of rows: some ReadableRows) throws -> Int64 {
         guard !isAwaitingInitialKeys, merge?.stage ?? .copying < .handedOver else { return 0 }
-        var size = KeyTransfer.Copy.size(column, in: database, of: rows)
+        var size = KeyTransfer.CopyCounts.size(column, in: database, of: rows)
         for transfer in all where !transfer.hasArrived && transfer.copy.size(column, in: database) > 0 {
             let copy = transfer.copy
             // Subtract only rows that still exist. Those of a merge that is still copying do, since a flush would have cancelled the merge.
-            let hasRows = try transfer.stage == .copying || copy.isComplete && !copy.isFlushed(in: database, of: rows)
+            let hasRows = try transfer.stage == .copying || copy.hasAllColumns && !copy.isFlushed(in: database, of: rows)
             if hasRows { size -= min(size, copy.size(column, in: database)) }
         }
         return Int64(clamping: size)
@@ -96,21 +98,21 @@ package struct KeyTransfers: Hashable, Sendable {
     var hasReliableCounts: Bool {
         all.allSatisfy { transfer in
             guard transfer.link.isMergeFrom, !transfer.hasArrived else { return transfer.stage != .handingOver }
-            return transfer.copy.isComplete || transfer.stage == .copying && transfer.copy.sizes.contains { $0 > 0 }
+            return transfer.copy.hasAllColumns || transfer.stage == .copying && transfer.copy.sizes.contains { $0 > 0 }
         }
     }
 
     func serves(_ command: Command, rules: EntryRules) -> Bool {
         if case .mutation(let mutation) = command, mutation.isFlush, !allowsFlush { return false }
-        if command.countsKeys, rules >= .eighth, !hasReliableCounts { return false }
+        if command.countsKeys, rules >= .level8, !hasReliableCounts { return false }
         return switch command.keys {
         case .none: true
         case .one(let key): serves(key)
-        case .several(let keys): keys.allSatisfy(serves) && (rules < .fifth || command.patternKeys(among: bounds).allSatisfy(serves))
+        case .several(let keys): keys.allSatisfy(serves) && (rules < .level5 || command.patternKeys(among: boundaryKeys).allSatisfy(serves))
         }
     }
 
-    private var bounds: [Key] { all.map(\.keys.lower) + all.compactMap(\.keys.upper) }
+    private var boundaryKeys: [Key] { all.map(\.keys.lower) + all.compactMap(\.keys.upper) }
 
     /// Whether a flush may run. False while keys are arriving or being handed over: they must not change until the receiver has them.
     private var allowsFlush: Bool { !isAwaitingInitialKeys && !all.contains { $0.stage == .handingOver } }
@@ -133,23 +135,23 @@ package struct KeyTransfers: Hashable, Sendable {
     /// numbers its own slots, so this offset keeps versions unique. A transferred row stores its earlier version, negated.
     func modifiedSlot(of key: [UInt8], _ state: KeyState) -> UInt64 {
         let slot = state.modifiedSlot
-        return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ ((incomingTransfer(of: key) ?? incoming)?.sourceSlotCount ?? 0)
+        return Int64(bitPattern: slot) < 0 ? 0 &- slot : slot &+ ((incomingTransfer(of: key) ?? initialTransfer)?.sourceSlotCount ?? 0)
     }
 
     /// The highest slot count of the shards that have moved keys here, each as of its handover.
     package var sourceSlotCount: UInt64 { all.reduce(0) { max($0, $1.sourceSlotCount) } }
 
     /// Returns the modified slot to store in a transferred row. Without the source shard's version, `WATCH` sees the key as changed.
-    static func storedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
+    static func transferredModifiedSlot(former: UInt64?, own: UInt64) -> UInt64 { former.map { 0 &- $0 } ?? own }
 }
 
-/// Encodes the answer to `Query.transfers`. A node of release 0.7.0 skips any transfer that has a complete `Copy`. So each transfer is sent
-/// without its `Copy`, and the transfer of the initial range is sent a second time, with its `Copy`.
+/// Encodes the answer to `Query.transfers`. A node of release 0.7.0 skips any transfer that has a complete `CopyCounts`. So each transfer is sent
+/// without its `CopyCounts`, and the transfer of the initial range is sent a second time, with its `CopyCounts`.
 extension KeyTransfers {
     var outcome: Outcome {
         let plain = all.map { transfer in
             var plain = transfer
-            if transfer.copy.isComplete { plain.copy = KeyTransfer.Copy() }
+            if transfer.copy.hasAllColumns { plain.copy = KeyTransfer.CopyCounts() }
             return plain
         }
         return .values((plain + all.filter { $0.link == .first && !$0.copy.sizes.isEmpty }).map(\.bytes))

@@ -20,7 +20,7 @@ package enum TransferCommand: Hashable, Sendable {
     /// Stops serving the keys. The outcome is the shard's time and its slot count, which the receiver needs for `open`.
     case handOver(receiver: UInt32, attempt: UInt64)
     /// Deletes one page of the moved rows with ids above `after`, once the receiver serves the keys. The outcome is the next `after`, or 0
-    /// at the end. The first such command carries `sizes`, the receiver's counts of those rows (`KeyTransfer.Copy`).
+    /// at the end. The first such command carries `sizes`, the receiver's counts of those rows (`KeyTransfer.CopyCounts`).
     case remove(receiver: UInt32, after: UInt64, sizes: [UInt64] = [])
 
     // Commands for the receiving shard.
@@ -190,7 +190,7 @@ extension TransferCommand {
         case 18:
             let (receiver, after): (UInt32, UInt64) = (try reader.read(), try reader.read())
             let sizes = try reader.readList { (item) throws(CodingError) in try item.readVarint() }
-            guard sizes.count == KeyTransfer.Copy.fullSizesLength else { throw .malformed("the sizes of the databases") }
+            guard sizes.count == KeyTransfer.CopyCounts.fullSizesLength else { throw .malformed("the sizes of the databases") }
             self = .remove(receiver: receiver, after: after, sizes: sizes)
         default: throw .malformed("a transfer of keys")
         }

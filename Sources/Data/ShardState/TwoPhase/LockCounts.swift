@@ -5,8 +5,8 @@ import DecreeRows
 /// open transactions.
 struct LockCounts: Sendable {
     private var readWriteSets: [TransactionID: ReadWriteSet] = [:]
-    private var readers: [Key: Int] = [:]
-    private var writers: [Key: Int] = [:]
+    private var readLockCounts: [Key: Int] = [:]
+    private var writeLockCounts: [Key: Int] = [:]
     /// The transactions that lock whole databases, which the counts by key do not cover.
     private var wholeDatabaseLockers: Set<TransactionID> = []
 
@@ -24,7 +24,9 @@ struct LockCounts: Sendable {
         guard let readWriteSet = readWriteSets.removeValue(forKey: id) else { return }
         wholeDatabaseLockers.remove(id)
         adjustCounts(readWriteSet, by: -1)
-        invariant(!isEmpty || readers.isEmpty && writers.isEmpty && wholeDatabaseLockers.isEmpty, "no lock outlives its transaction")
+        invariant(
+            !isEmpty || readLockCounts.isEmpty && writeLockCounts.isEmpty && wholeDatabaseLockers.isEmpty,
+            "no lock outlives its transaction")
     }
 
     private mutating func adjustCounts(_ readWriteSet: ReadWriteSet, by change: Int) {
@@ -35,21 +37,23 @@ struct LockCounts: Sendable {
                 counts[key] = count == 0 ? nil : count
             }
         }
-        count(readWriteSet.reads, in: &readers)
-        count(readWriteSet.writes, in: &writers)
+        count(readWriteSet.reads, in: &readLockCounts)
+        count(readWriteSet.writes, in: &writeLockCounts)
     }
 
     func overlaps(_ readWriteSet: ReadWriteSet) -> Bool {
         guard !isEmpty else { return false }
         guard readWriteSet.hasOnlyNamedKeys else { return readWriteSets.values.contains(where: readWriteSet.overlaps) }
-        return readWriteSet.writes.contains(where: use) || readWriteSet.reads.contains(where: write)
+        return readWriteSet.writes.contains(where: isUsing) || readWriteSet.reads.contains(where: write)
     }
 
-    func use(_ key: Key) -> Bool {
-        writers[key] != nil || readers[key] != nil || wholeDatabaseLockers.contains { readWriteSets[$0]?.uses(key) ?? false }
+    func isUsing(_ key: Key) -> Bool {
+        writeLockCounts[key] != nil || readLockCounts[key] != nil || wholeDatabaseLockers.contains { readWriteSets[$0]?.uses(key) ?? false }
     }
 
-    func write(_ key: Key) -> Bool { writers[key] != nil || wholeDatabaseLockers.contains { readWriteSets[$0]?.writes(key) ?? false } }
+    func write(_ key: Key) -> Bool {
+        writeLockCounts[key] != nil || wholeDatabaseLockers.contains { readWriteSets[$0]?.writes(key) ?? false }
+    }
 
-    func use(_ range: KeyBounds) -> Bool { readWriteSets.values.contains { $0.uses(range) } }
+    func isUsing(_ range: KeyBounds) -> Bool { readWriteSets.values.contains { $0.uses(range) } }
 }

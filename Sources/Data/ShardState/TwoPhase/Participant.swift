@@ -36,7 +36,7 @@ struct Participant {
         let needed = held.map(readWriteSet.subtracting) ?? readWriteSet
         let isBlocked = held.map { deferred.overlaps(needed, holding: $0) } ?? deferred.overlaps(needed)
         guard shardServesKeys(interpreter), id.number > deferred.parts.floor, isBlocked else {
-            return try acquire(readWriteSet, in: &deferred.parts, interpreter, rows).outcome
+            return try lockOrPrepare(readWriteSet, in: &deferred.parts, interpreter, rows).outcome
         }
         guard !deferred.parts.hasStalledLock(needed) else { return .failed(.undecided) }
         guard mayWait, held == nil, !deferred.isFull else { return Vote.conflict.outcome }
@@ -52,13 +52,13 @@ struct Participant {
     }
 
     /// Takes the locks or prepares, and returns the vote. Requires that no other command blocks `readWriteSet`.
-    func acquire(_ readWriteSet: ReadWriteSet, in parts: inout TransactionParts, _ interpreter: Interpreter, _ rows: some Rows) throws
+    func lockOrPrepare(_ readWriteSet: ReadWriteSet, in parts: inout TransactionParts, _ interpreter: Interpreter, _ rows: some Rows) throws
         -> Vote
     {
         guard let id = step.id, id.number > parts.floor else { return .outdated(floor: parts.floor) }
         if let part = parts[id], part.open.state != .locked { return .prepared(slot: part.open.slot, outcomes: nil) }
         guard shardServesKeys(interpreter) else { return .refused(.failed(.keysElsewhere)) }
-        invariant(!readWriteSet.writes.contains(where: parts.locks.use), "a transaction writes no key that another one has locked")
+        invariant(!readWriteSet.writes.contains(where: parts.locks.isUsing), "a transaction writes no key that another one has locked")
         if case .prepare(let request) = step { return try prepare(request, readWriteSet, in: &parts, interpreter, rows) }
         guard case .lock(_, _, let milliseconds) = step else { violated("only locks and prepares wait") }
         parts[id] = TransactionPart(
@@ -84,7 +84,7 @@ struct Participant {
         let kept = whole.commands.indices.filter { outcomes == nil || whole.commands[$0].write != nil }
         parts[request.id] = TransactionPart(
             open: OpenTransaction(id: request.id, state: .prepared, slot: slot, participants: participants, locks: locks),
-            effects: whole.keeping(kept, reply: outcomes == nil ? nil : []), time: rows.time,
+            effects: whole.withOnlyCommands(kept, reply: outcomes == nil ? nil : []), time: rows.time,
             answerBytesMax: command.answerBytesMax ?? .max, rules: command.rules)
         return vote
     }

@@ -40,7 +40,7 @@ package struct VoteTally: Hashable, Sendable {
     private let id: TransactionID
     private let participants: [String]
     private var preparedSlots: [String: UInt64] = [:]
-    private var isRefused: Bool = false
+    private var hasRefusal: Bool = false
 
     package init(on id: TransactionID, of participants: [String]) {
         self.id = id
@@ -49,12 +49,12 @@ package struct VoteTally: Hashable, Sendable {
 
     /// Records a shard's vote. There is no timeout: a shard that does not answer never counts as having refused.
     package mutating func add(_ vote: Vote, of shard: String) {
-        if case .prepared(let slot, _) = vote { preparedSlots[shard] = slot } else { isRefused = true }
+        if case .prepared(let slot, _) = vote { preparedSlots[shard] = slot } else { hasRefusal = true }
     }
 
     /// `commit` or `abort`; nil while votes are missing.
     package var decision: TwoPhaseCommand? {
-        if isRefused { return .abort(id) }
+        if hasRefusal { return .abort(id) }
         guard preparedSlots.count == participants.count else { return nil }
         return .commit(id, participants.map { PreparedSlot(shard: $0, slot: preparedSlots[$0] ?? 0) })
     }

@@ -8,19 +8,19 @@ package protocol PageChecksumStore: Sendable {
     /// Records that the prepared commit happened.
     mutating func commit()
     /// Records that the database file durably holds all commits.
-    mutating func recordFullCheckpoint(_ map: PageMap) throws(StorageError)
+    mutating func recordFullCheckpoint(_ map: PageChecksumMap) throws(StorageError)
 }
 
 /// The page checksums of one database. All of a process's connections to it share them, on any thread.
 package final class PageChecksums: Sendable {
     /// The expected checksums. Never wait for the disk under this lock, since event loops take it.
-    let map: Mutex<PageMap>
+    let map: Mutex<PageChecksumMap>
     let store: Mutex<(any PageChecksumStore)?>
-    let logFrames = LogFrames()
+    let knownWALFrames = KnownWALFrames()
     private let firstMismatch = Mutex<String?>(nil)
 
     /// Without a `store`, the checksums are kept only in memory.
-    package init(_ map: PageMap, store: (any PageChecksumStore)? = nil) {
+    package init(_ map: PageChecksumMap, store: (any PageChecksumStore)? = nil) {
         self.map = Mutex(map)
         self.store = Mutex(store)
     }

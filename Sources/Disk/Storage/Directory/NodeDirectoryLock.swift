@@ -60,7 +60,9 @@ package final class NodeDirectoryLock: Sendable {
             }
             descriptors.append(descriptor)
             guard flock(descriptor, mode | LOCK_NB) != 0 else { return }
-            if errno == EWOULDBLOCK { throw StorageError(.inUse, "\(directory) is in use by \(owner(of: directory)): \(advice)") }
+            if errno == EWOULDBLOCK {
+                throw StorageError(.inUse, "\(directory) is in use by \(describeLockOwner(of: directory)): \(advice)")
+            }
             // A failure to lock the directory itself is tolerated, since some network file systems can't lock directories.
             if !isOptional { throw FileSystem.errnoError("lock", path) }
         }
@@ -74,7 +76,7 @@ package final class NodeDirectoryLock: Sendable {
         return descriptors
     }
 
-    private static func owner(of directory: String) -> String {
+    private static func describeLockOwner(of directory: String) -> String {
         let digits = (try? FileSystem().read(directory + "/LOCK", at: 0, count: 20))?.prefix { $0 != UInt8(ascii: "\n") } ?? []
         guard let process = Int32(String(decoding: digits, as: UTF8.self)) else { return "another process" }
         // If the process id in the file is not in use, the lock belongs to a read-only tool, which writes no id, or to a process in another

@@ -69,7 +69,7 @@ final class IntegrityCheckReporter: Sendable {
 
     /// Reports the progress so far, and throws `interrupted` if the handler returns false.
     func reportProgress() throws(StorageError) {
-        state.withLock { report(&$0) }
+        state.withLock { callProgressHandler(&$0) }
         try recordRead(ofBytes: 0)
     }
 
@@ -77,7 +77,7 @@ final class IntegrityCheckReporter: Sendable {
     func recordRead(ofBytes byteCount: Int) throws(StorageError) {
         let isInterrupted = state.withLock { state in
             state.progress.bytesReadSoFar += byteCount
-            if state.progress.bytesReadSoFar - state.bytesReadAtLastReport >= Self.bytesPerReport { report(&state) }
+            if state.progress.bytesReadSoFar - state.bytesReadAtLastReport >= Self.bytesPerReport { callProgressHandler(&state) }
             return state.isInterrupted
         }
         if isInterrupted { throw StorageError(.interrupted, "\(path) has yet to be checked") }
@@ -86,11 +86,11 @@ final class IntegrityCheckReporter: Sendable {
     func begin(_ step: IntegrityCheckProgress.Step) {
         state.withLock { state in
             state.progress.step = step
-            report(&state)
+            callProgressHandler(&state)
         }
     }
 
-    private func report(_ state: inout State) {
+    private func callProgressHandler(_ state: inout State) {
         state.bytesReadAtLastReport = state.progress.bytesReadSoFar
         state.isInterrupted = state.isInterrupted || progressHandler?(state.progress) == false
     }

@@ -11,7 +11,7 @@ package final class WriteMemoryBudget: Sendable {
     private static let assumedReplicaCountMin = 8
 
     private let bytesForAllReplicas: Int
-    private let replicaCounter = Atomic(1)
+    private let atomicReplicaCount = Atomic(1)
     private let dirtyReplicaCounter = Atomic(0)
 
     /// A token that a replica holds while it has changes that are not yet in its table's file. It counts in `dirtyReplicaCount` until it is
@@ -30,7 +30,7 @@ package final class WriteMemoryBudget: Sendable {
     /// Creates the budget for a node's memory limit in bytes. With nil, the budget is practically unlimited.
     package init(memoryLimit: Int?) { bytesForAllReplicas = (memoryLimit ?? .max) / Self.memoryLimitDivisor }
 
-    var replicaCount: Int { replicaCounter.load(ordering: .relaxed) }
+    var replicaCount: Int { atomicReplicaCount.load(ordering: .relaxed) }
 
     /// The number of replicas with applied commands that are not yet written to their table's file, but at least 1.
     var dirtyReplicaCount: Int { max(dirtyReplicaCounter.load(ordering: .relaxed), 1) }
@@ -45,5 +45,5 @@ package final class WriteMemoryBudget: Sendable {
         min(bytesPerReplica, max(bytesForAllReplicas / Self.assumedReplicaCountMin, Self.bytesPerReplicaMin))
     }
 
-    package func divide(amongReplicas count: Int) { replicaCounter.store(max(count, 1), ordering: .relaxed) }
+    package func divide(amongReplicas count: Int) { atomicReplicaCount.store(max(count, 1), ordering: .relaxed) }
 }

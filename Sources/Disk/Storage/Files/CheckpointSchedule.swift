@@ -18,7 +18,7 @@ struct CheckpointSchedule {
     /// open, since SQLite can't checkpoint inside one.
     @discardableResult
     mutating func runIfDue(_ connection: borrowing Connection) throws(StorageError) -> Checkpoint? {
-        let frames = connection.framesInLog
+        let frames = connection.walFrameCount
         // If the write-ahead log is shorter than at the last checkpoint, SQLite has restarted it. Count its frames from zero again.
         if frames < nextCheckpointFrameCount - framesPerCheckpoint { nextCheckpointFrameCount = framesPerCheckpoint }
         guard frames >= nextCheckpointFrameCount else { return nil }
@@ -26,7 +26,7 @@ struct CheckpointSchedule {
     }
 
     mutating func runNow(_ connection: borrowing Connection) throws(StorageError) -> Checkpoint {
-        let frames = connection.framesInLog
+        let frames = connection.walFrameCount
         let checkpoint = try connection.checkpoint(.passive)
         nextCheckpointFrameCount = checkpoint.isComplete ? framesPerCheckpoint : frames + framesPerCheckpoint
         if nextCheckpointFrameCount <= frames { nextCheckpointFrameCount = frames + framesPerCheckpoint }

@@ -34,8 +34,8 @@ struct FileReplacementDetector {
         guard found != walIdentity else { return }
         let checkpoint = try connection.checkpoint(.truncate)
         let outcome =
-            checkpoint.frames == checkpoint.copied
-            ? "all of it has been saved; start again" : "\(checkpoint.copied) of \(checkpoint.frames) pages could be saved"
+            checkpoint.frames == checkpoint.copiedFrameCount
+            ? "all of it has been saved; start again" : "\(checkpoint.copiedFrameCount) of \(checkpoint.frames) pages could be saved"
         throw StorageError(.inputOutput, "\(path)-wal was deleted or replaced while in use: \(outcome)")
     }
 }

@@ -54,7 +54,7 @@ struct FileSystem: StorageFileSystem {
 
     func tryHardLink(_ path: String, as other: String) { _ = link(path, other) }
 
-    func smallFile(_ path: String) -> any SmallFile { OpenSmallFile(path: path) }
+    func makeSmallFile(_ path: String) -> any SmallFile { OpenSmallFile(path: path) }
 
     private func replaceSymlink(_ path: String, to target: String) throws(StorageError) {
         var present = [UInt8](repeating: 0, count: target.utf8.count + 1)

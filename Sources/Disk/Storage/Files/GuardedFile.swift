@@ -4,16 +4,16 @@ import Synchronization
 
 /// Guards an open database file with a mutex, and refuses all further operations once the file is closed or one of them has failed.
 final class GuardedFile<File: ~Copyable>: Sendable {
-    typealias Reopener = @Sendable (inout File?) throws(StorageError) -> Void
+    typealias ReopenFunction = @Sendable (inout File?) throws(StorageError) -> Void
 
     /// The open file, or nil while it is closed.
     private let file: Mutex<File?>
     /// The function that opens the file again at its next use. It is nil unless the file was closed temporarily.
-    private let reopener = Mutex<Reopener?>(nil)
+    private let reopenFunction = Mutex<ReopenFunction?>(nil)
     /// Limits how often a read on an event loop retries when `file` is locked. Such reads hold this mutex throughout, so they wait for each
     /// other here, and `file` is locked for them only if the store's own thread holds it.
     private let lockRetryBudget = Mutex(LockRetryBudget())
-    private let closingFlag = Atomic(false)
+    private let hasBegunClosing = Atomic(false)
     /// Set by the first failed operation, after which no other one runs. To go on would be unsafe: a sync that succeeds after a failed one
     /// does not prove that the data is durable.
     private let hasFailed = Atomic(false)
@@ -25,15 +25,15 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     }
 
     /// Whether `beginClosing` was called. Blocked writes then stop retrying, and `performIfLockIsFree` returns nil.
-    var isClosing: Bool { closingFlag.load(ordering: .relaxed) }
+    var isClosing: Bool { hasBegunClosing.load(ordering: .relaxed) }
 
     var isOpen: Bool { file.withLock { $0 != nil } }
 
-    func beginClosing() { closingFlag.store(true, ordering: .relaxed) }
+    func beginClosing() { hasBegunClosing.store(true, ordering: .relaxed) }
 
     /// Closes the file. If `openAgain` is given, the next `perform` reopens the file with it.
-    func close(reopenLaterWith openAgain: Reopener? = nil) {
-        reopener.withLock { $0 = openAgain }
+    func close(reopenLaterWith openAgain: ReopenFunction? = nil) {
+        reopenFunction.withLock { $0 = openAgain }
         file.withLock { $0 = nil }
     }
 
@@ -56,7 +56,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         if hasFailed.load(ordering: .relaxed) { return nil }
         // Treat a file that is being closed as unavailable. Its table may already have dropped unwritten changes, which a read would miss.
         return lockRetryBudget.withLock { retries in
-            let retriesMax = mayRetry ? retries.grantRetries() : 0
+            let retriesMax = mayRetry ? retries.grantRetriesForRead() : 0
             let isCrowded = mayRetry && retriesMax == 0
             for retry in 0...retriesMax {
                 if retry > 0 { sched_yield() }
@@ -76,7 +76,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         if hasFailed.load(ordering: .relaxed) { return nil }
         do throws(StorageError) {
             return try file.withLock { (file) throws(StorageError) -> Result? in
-                if file == nil, let open = reopener.withLock({ $0.take() }) { try open(&file) }
+                if file == nil, let open = reopenFunction.withLock({ $0.take() }) { try open(&file) }
                 if file == nil { return nil }
                 return try body(&file!)
             }

@@ -10,7 +10,7 @@ package struct LockRetryBudget {
     package init() {}
 
     /// Returns how often the next read may retry the table's mutex: `retriesPerReadMax`, or 0 if the budget is too low.
-    package mutating func grantRetries() -> Int {
+    package mutating func grantRetriesForRead() -> Int {
         remainingRetries = min(remainingRetries + 1, Self.accumulatedRetriesMax)
         return remainingRetries >= Self.retriesPerReadMax ? Self.retriesPerReadMax : 0
     }

@@ -8,7 +8,7 @@ extension StorageError {
         return StorageError(.damaged, "\(problem); the log can't rebuild this table, and the shard has no other replica: \(advice)")
     }
 
-    static func lostLedger(_ path: String) -> StorageError { .ledgerLost(path, "it is missing or empty") }
+    static func ledgerFileMissing(_ path: String) -> StorageError { .ledgerLostData(path, "it is missing or empty") }
 
     static func undecidedRowDamaged(_ path: String, at slot: Slot) -> StorageError {
         .ledgerDamaged(path, "the log's row at slot \(slot) does not match its checksum: it may have been accepted")
@@ -17,7 +17,7 @@ extension StorageError {
     /// The error for a log that ends before the slot that the table has applied. Entries are synced in the log before they are applied, so
     /// that ledger has lost synced data, and perhaps a promise with it.
     static func ledgerBehindTable(_ path: String, lastSlot: Slot, than table: String, at slot: Slot) -> StorageError {
-        .ledgerLost(path, "it has lost what it had synced: its log ends at slot \(lastSlot), and \(table) stands at slot \(slot)")
+        .ledgerLostData(path, "it has lost what it had synced: its log ends at slot \(lastSlot), and \(table) stands at slot \(slot)")
     }
 
     static func damagedRow(id: UInt64, of table: String, in path: String) -> StorageError {

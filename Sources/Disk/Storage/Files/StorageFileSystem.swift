@@ -51,7 +51,7 @@ package protocol StorageFileSystem: Sendable {
     func symlinkDatabase(_ path: String, to target: String) throws(StorageError)
     /// Creates `link`, which must not exist, as a hard link to `path`. The link is not durable. Does nothing if hard links are unsupported.
     func tryHardLink(_ path: String, as link: String)
-    func smallFile(_ path: String) -> any SmallFile
+    func makeSmallFile(_ path: String) -> any SmallFile
     /// Deletes a file. A missing file is not an error.
     func delete(_ path: String) throws(StorageError)
     func syncDirectory(_ path: String) throws(StorageError)

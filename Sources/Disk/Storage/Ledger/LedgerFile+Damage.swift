@@ -7,7 +7,7 @@ import DecreeSQLite
 /// has forgotten what it accepted.
 extension LedgerFile {
     /// Returns the log rows that a peer has asked for, and a message for the operator if it has found a damaged row.
-    mutating func readEntriesForPeer(_ request: LedgerReadRequest) throws(StorageError) -> (rows: LogRows, notice: String?) {
+    mutating func readEntriesForPeer(_ request: LedgerReadRequest) throws(StorageError) -> (rows: LedgerReadResult, notice: String?) {
         let chunk = try readLogChunk(from: request.from, through: request.through, byteLimit: request.byteLimit)
         var notice: String?
         if let slot = try findDamagedChosenSlot(chunk, request), slot > compaction.newestDamagedSlot {
@@ -19,7 +19,7 @@ extension LedgerFile {
         let damaged = min(compaction.newestDamagedSlot, compaction.tableDurableUpTo)
         if damaged > acceptor.compactedUpTo { try compact(upTo: damaged) }
         let entries = request.from > acceptor.compactedUpTo ? chunk.entries : []
-        return (LogRows(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice)
+        return (LedgerReadResult(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice)
     }
 
     private borrowing func findDamagedChosenSlot(_ chunk: LogChunk, _ request: LedgerReadRequest) throws(StorageError) -> Slot? {

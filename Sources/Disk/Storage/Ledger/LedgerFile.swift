@@ -7,7 +7,7 @@ struct LedgerFile: ~Copyable {
     let path: String
     let connection: Connection
     let identity: ReplicaIdentity
-    let restoreOrigin: Origin
+    let restoreOrigin: BootstrapOrigin
     let endMarker: LedgerEndMarkerWriter
     /// The Paxos acceptor's stored state, such as its promise, as of the last commit.
     private(set) var acceptor: AcceptorRow
@@ -21,7 +21,7 @@ struct LedgerFile: ~Copyable {
     private var checkpointSchedule: CheckpointSchedule
     private var walLimit: WALLimit
     var walTrimmer: WALTrimmer
-    private var scrub = LedgerScrub()
+    private var scrub = LedgerScrubber()
     private var commitCountAtWALTruncation = 0
 
     /// The contents of a newly created ledger.
@@ -30,7 +30,7 @@ struct LedgerFile: ~Copyable {
         var bootstrapStage = Stage.bootstrapping
         var tableGeneration: UInt64 = 1
         /// The slot and hash of the backup from which the replica is restored, if any. The log begins after that slot.
-        var restoreOrigin = Origin.empty
+        var restoreOrigin = BootstrapOrigin.empty
         /// The leader's timestamp in the last log entry that the restored backup contains.
         var lastRestoredStamp = Stamp.zero
     }
@@ -52,7 +52,7 @@ struct LedgerFile: ~Copyable {
         if case .new = start { environment.fileSystem.prepareWALIndex(of: path) }
         let connection = try Database.open(path, .ledger, vfs: environment.vfs)
         let share = environment.writeMemoryBudget.bytesPerReplicaAllowingForSplits
-        if share < DatabaseKind.ledger.pageCacheBytes { try connection.limitCache(byteCount: share) }
+        if share < DatabaseKind.ledger.pageCacheBytes { try connection.limitPageCache(byteCount: share) }
         let found = try LedgerHeader(connection)
         let transaction = try connection.begin()
         let (identity, acceptor): (LedgerIdentity, AcceptorRow)
@@ -214,7 +214,7 @@ struct LedgerFile: ~Copyable {
     /// Truncates the write-ahead log to speed up the next startup, which reads and rewrites all of it before SQLite reads it again. With
     /// only a few frames it is left alone, since truncating would cost more than it saves.
     mutating func truncateWAL() throws(StorageError) {
-        guard connection.commitCount > commitCountAtWALTruncation, connection.framesInLog >= 16, try Database.tryTruncateWAL(connection)
+        guard connection.commitCount > commitCountAtWALTruncation, connection.walFrameCount >= 16, try Database.tryTruncateWAL(connection)
         else {
             return
         }
@@ -223,18 +223,18 @@ struct LedgerFile: ~Copyable {
     }
 
     /// Throws if the next few rows of the log are damaged.
-    mutating func scrubStep() throws(StorageError) { try scrub.step(connection, segmentMap) }
+    mutating func verifyNextLogRows() throws(StorageError) { try scrub.step(connection, segmentMap) }
 
     /// Whether the write-ahead log is more than twice as long as checkpoints should keep it. That happens if a reader keeps SQLite from
     /// restarting it.
-    var isWALOvergrown: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.walFramesPerCheckpoint }
+    var isWALOvergrown: Bool { connection.walFrameCount > 2 * DatabaseKind.ledger.walFramesPerCheckpoint }
 
     /// On a full disk, a checkpoint is due at this many frames, so that SQLite restarts the write-ahead log before its file has to grow.
     private static let walFramesMaxOnFullDisk = 128
 
     /// Runs a checkpoint if one is due or forced. A full disk is not an error here: nothing is lost, and a later call tries again.
     mutating func checkpointIfDue(force isWanted: Bool = false) throws(StorageError) {
-        let isCrowded = !compaction.diskHasFreeSpace && connection.framesInLog >= Self.walFramesMaxOnFullDisk
+        let isCrowded = !compaction.diskHasFreeSpace && connection.walFrameCount >= Self.walFramesMaxOnFullDisk
         do throws(StorageError) {
             let done = try isWanted || isCrowded ? checkpointSchedule.runNow(connection) : checkpointSchedule.runIfDue(connection)
             if !compaction.diskHasFreeSpace { try walTrimmer.trimIfGrown(connection) }

@@ -137,7 +137,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             if !state.blockedRequests.isEmpty { state.blockedRequests.append(request) }
             return !state.blockedRequests.isEmpty
         }
-        if !mustWait, !tryPerform(request) {
+        if !mustWait, !tryPerformRequest(request) {
             state.withLock { state in
                 state.blockedRequests.append(request)
                 state.stallReportSchedule = StallReportSchedule()
@@ -150,7 +150,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         executor.enqueue(after: Self.blockedWriteRetryInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             while let request = state.withLock({ $0.blockedRequests.first }) {
-                guard tryPerform(request) else { return retryBlockedRequestsLater() }
+                guard tryPerformRequest(request) else { return retryBlockedRequestsLater() }
                 state.withLock { state in
                     state.blockedRequests.removeFirst()
                     state.stallReportSchedule = StallReportSchedule()
@@ -160,7 +160,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     /// Performs a request and reports its result. Returns false if a lock, a reader or a full disk blocks it, so that it has to be retried.
-    private func tryPerform(_ request: Request) -> Bool {
+    private func tryPerformRequest(_ request: Request) -> Bool {
         executor.assertCallerIsOnExecutor()
         switch request {
         case .commit(let write): return tryCommit(write)
@@ -277,7 +277,7 @@ package final class LedgerStore: LedgerPort, Sendable {
                 try fileReplacementDetector.withLock { (watch) throws(StorageError) in try watch.checkNotReplaced(file.connection) }
             }
             // Check the WAL index (`-shm`) only while idle. A busy ledger soon restarts its write-ahead log, which renews the index.
-            if checksFiles, isIdle { try file.connection.rebuildLogIndexIfDamaged() }
+            if checksFiles, isIdle { try file.connection.rebuildWALIndexIfDamaged() }
             var hasMore = false
             // If a lock, a reader or a full disk blocks this step, the next run retries it.
             let stallCause = try file.attemptWrite { (file) throws(StorageError) in
@@ -291,8 +291,8 @@ package final class LedgerStore: LedgerPort, Sendable {
             if file.compaction.diskHasFreeSpace { try file.walTrimmer.recordBaselineSize() }
             // Drop any index that a user has added to the ledger. A table does that when it reopens, but the ledger stays open.
             if checksFiles, !isIdle { try ManualSchemaAdditions.dropIfAny(file.connection) }
-            if stallCause == nil { try file.scrubStep() }
-            if isIdle, !hasMore { file.connection.releaseCache() }
+            if stallCause == nil { try file.verifyNextLogRows() }
+            if isIdle, !hasMore { file.connection.releasePageCache() }
             return hasMore && stallCause == nil
         }
         let backlogInterval = state.withLock { state in

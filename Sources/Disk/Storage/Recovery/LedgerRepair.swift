@@ -16,7 +16,7 @@ struct LedgerRepair {
     }
 
     private var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
-    private var repairedCopyPath: String { ClosedLedgerFiles.repairedPath(ofLedger: ledgerPath) }
+    private var repairedCopyPath: String { ClosedLedgerFiles.repairedCopyPath(ofLedger: ledgerPath) }
 
     func replaceLedger(by copy: RepairScratchFile) throws(StorageError) {
         // Turn on WAL mode by writing the header bytes directly. SQLite would need an exclusive lock, which any open shell prevents.

@@ -59,7 +59,7 @@ extension ReplicaDirectory {
     private func tryDeleteUnrecordedTables(_ environment: StorageEnvironment) throws(StorageError) -> Bool {
         let source = try ClosedLedgerFiles(path: Self.ledgerPath(path), environment.fileSystem)
         let files = TableFiles(path, environment.fileSystem)
-        guard let named = try? source.checkedContents()?.position.tableGeneration, try files.generationsOnDisk().contains(named),
+        guard let named = try? source.verifiedContents()?.position.tableGeneration, try files.generationsOnDisk().contains(named),
             try files.generationsOnDisk().contains(where: { $0 > named })
         else { return false }
         try files.deleteGenerations { $0 > named }
@@ -148,8 +148,8 @@ extension ReplicaDirectory {
         file.connection.setBusyTimeout(milliseconds: Int32(Database.busyTimeoutMilliseconds))
         // Recovery has filled SQLite's cache with pages that are mostly not needed again. Free that memory before the node opens its next
         // replica.
-        file.connection.releaseCache()
-        if environment.limits.closesTableFileAfterStartup { ledger.connection.releaseCache() }
+        file.connection.releasePageCache()
+        if environment.limits.closesTableFileAfterStartup { ledger.connection.releasePageCache() }
         let ledgerStore = LedgerStore(
             ledger, nodeDirectory: nodeDirectory, environment: environment, executor: executors.ledger,
             handlers: handlers)

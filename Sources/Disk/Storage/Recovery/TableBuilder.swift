@@ -31,11 +31,11 @@ struct TableBuilder: Sendable {
     }
 
     private func tablePlanner(_ ledger: borrowing LedgerFile) throws(StorageError) -> TableStartupPlanner {
-        guard let contents = try LedgerContents(ledger.connection) else { throw .lostLedger(ledger.path) }
+        guard let contents = try LedgerContents(ledger.connection) else { throw .ledgerFileMissing(ledger.path) }
         return TableStartupPlanner(startupPlanner: planner, ledger: contents)
     }
 
-    private mutating func open(_ examined: ExaminedTable, _ ledger: inout LedgerFile) throws(StorageError) -> sending TableBeingOpened {
+    private mutating func open(_ examined: UsableTable, _ ledger: inout LedgerFile) throws(StorageError) -> sending TableBeingOpened {
         if examined.appliedUpTo < ledger.acceptor.chosenUpTo, let source = try tryRepairAbandonedTable(ledger) {
             return try rebuild(from: source, because: "no peer has sent a snapshot", &ledger)
         }
@@ -56,7 +56,7 @@ struct TableBuilder: Sendable {
         let origin: String
         switch source {
         case .ownSnapshot(let offer):
-            checksums = try install(offer, &ledger)
+            checksums = try installSnapshot(offer, &ledger)
             origin = " from this replica's own snapshot at slot \(offer.slot)"
         case .salvagedRows(let copy, let proven):
             let table = try convertToNextTable(copy.path, isUnverified: proven.isUnverifiedCopyFromPeer, ledger)
@@ -92,7 +92,7 @@ struct TableBuilder: Sendable {
         return nil
     }
 
-    private func install(_ offer: SnapshotOffer, _ ledger: inout LedgerFile) throws(StorageError) -> PageChecksums {
+    private func installSnapshot(_ offer: SnapshotDescriptor, _ ledger: inout LedgerFile) throws(StorageError) -> PageChecksums {
         let copy = snapshotFolder.snapshotBeingInstalledPath
         try snapshotFolder.deleteUnfinishedInstallation()
         try environment.fileSystem.copy(snapshotFolder.filePath(offer.slot), to: copy)

@@ -49,7 +49,7 @@ package struct DamagedTable {
         }
         var lastWrite: UInt64 = 0
         if found?.isIntact != true {
-            var scan = try RecordScan(pages)
+            var scan = try RecordScanner(pages)
             try scan.visitUsedPages { (record, _) throws(StorageError) in
                 let kind = RecordKind(record)
                 if kind == .keyRow { lastWrite = max(lastWrite, record.keyModifiedSlot) }
@@ -68,12 +68,12 @@ package struct DamagedTable {
     }
 
     /// Returns the table's state row, or nil if it is lost or damaged. It works even if all other pages are damaged.
-    static func intactState(in pages: RawPages) throws(StorageError) -> TableState? {
+    static func intactStateRow(in pages: RawPages) throws(StorageError) -> TableState? {
         try findStateRow(in: pages).flatMap { $0.isIntact ? $0.state : nil }
     }
 
     private static func findStateRow(in pages: RawPages) throws(StorageError) -> StateRow? {
-        let page = try BTreePage(RecordScan.stateTableRootPage, of: pages)
+        let page = try BTreePage(RecordScanner.stateTableRootPage, of: pages)
         for cell in page.isWellFormed ? page.cells : page.cellsFoundByScanning() {
             if let record = try page.record(of: cell, in: pages), RecordKind(record) == .stateRow { return try decodeStateRow(of: record) }
         }

@@ -10,7 +10,7 @@ struct LedgerSalvage {
         "older_copy",
     ]
 
-    private var scan: OrderedTreeScan
+    private var treeScan: OrderedTreeScan
     private let endMarker: LedgerEndMarker?
     /// Whether the possibly damaged file header gives a newer schema version. If not, the rows' checksums still have to prove the version.
     private let claimsNewerVersion: Bool
@@ -28,7 +28,7 @@ struct LedgerSalvage {
             ofTable: path, byteCount: byteCount, step: .repair, progressHandler: environment.onIntegrityCheckProgress)
         try pages.progress?.beginRepair(needing: UInt64(byteCount), beside: copyPath, environment)
         let claimsNewerVersion = try pages.read(1).bigEndianInteger(at: 60, width: 4) > DatabaseKind.ledger.migrations.count
-        var salvage = LedgerSalvage(scan: try OrderedTreeScan(pages), endMarker: endMarker, claimsNewerVersion: claimsNewerVersion)
+        var salvage = LedgerSalvage(treeScan: try OrderedTreeScan(pages), endMarker: endMarker, claimsNewerVersion: claimsNewerVersion)
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.ledger, vfs: environment.vfs), to: copyPath, at: 0)
         let connection = try Database.connect(copyPath, .readWrite, vfs: environment.vfs)
         try connection.execute("PRAGMA synchronous = OFF")
@@ -56,14 +56,14 @@ struct LedgerSalvage {
     private mutating func hasOnlyKnownMigrations() throws(StorageError) -> Bool {
         guard let root = rootPagesByTable["migrations"] else { return false }
         var (count, isWhole) = (0, true)
-        try scan.walk(from: root) { if $0 == nil { isWhole = false } else { count += 1 } }
+        try treeScan.walk(from: root) { if $0 == nil { isWhole = false } else { count += 1 } }
         return isWhole && count == DatabaseKind.ledger.migrations.count
     }
 
     /// Finds each SQL table's root page. If the stored schema is lost, or differs in only one number, a new ledger's root pages are used.
     private mutating func findRootPages(_ connection: borrowing Connection) throws(StorageError) {
         var found: [String: Int] = [:]
-        try scan.walk(from: 1) { if let row = $0, row.text(0) == "table" { found[row.text(1)] = Int(row.integer(3)) } }
+        try treeScan.walk(from: 1) { if let row = $0, row.text(0) == "table" { found[row.text(1)] = Int(row.integer(3)) } }
         let usual = try connection.rows("SELECT name, rootpage FROM sqlite_schema WHERE type = 'table'") {
             ($0.text(0), Int($0.integer(1)))
         }
@@ -77,7 +77,7 @@ struct LedgerSalvage {
         let insert = try connection.prepare("INSERT INTO \(table) VALUES (\(parameters.joined(separator: ", ")))")
         try connection.execute("DELETE FROM \(table)")
         var isWhole = true
-        try scan.walk(from: root) { (row) throws(StorageError) in
+        try treeScan.walk(from: root) { (row) throws(StorageError) in
             guard let row, row.columns.count == parameters.count else { return isWhole = false }
             try row.bind(to: insert, keepsTextType: true)
             try insert.run()
@@ -91,10 +91,10 @@ struct LedgerSalvage {
         let insert = try connection.prepare(LogRow.upsertSQL)
         var rowCount: Int64 = 0
         var coverage = LostRowTracker(header, knownLastSlot: endMarker?.knownLastSlot(of: header.identity.replica))
-        try scan.walk(from: root) { (row) throws(StorageError) in
+        try treeScan.walk(from: root) { (row) throws(StorageError) in
             guard let row, let place = row.rowID.map(Int64.init) else { return coverage.addUnreadableRows() }
             let entry = LogRow.decodeEntry(payload: row.bytes(6)) { row.unsignedInteger(Int($0) + 1) }
-            if let entry, coverage.isLive(entry.slot, at: place) {
+            if let entry, coverage.isCurrentEntry(entry.slot, at: place) {
                 try LogRow.upsert(entry, at: place, with: insert)
                 rowCount += 1
             }
@@ -124,7 +124,7 @@ private struct LostRowTracker {
         lastSlot = header.acceptor.chosenUpTo
     }
 
-    func isLive(_ slot: Slot, at place: Int64) -> Bool {
+    func isCurrentEntry(_ slot: Slot, at place: Int64) -> Bool {
         slot > header.acceptor.compactedUpTo && header.segmentMap.rowID(of: slot) == place
     }
 
@@ -133,12 +133,13 @@ private struct LostRowTracker {
     /// Records the row with the id `place`. `slot` is the slot of its entry, or nil if the row does not match its checksum.
     mutating func addRow(of slot: Slot?, at place: Int64) {
         let size = header.segmentMap.slotsPerSegment
-        if let slot, let knownLastSlot, slot > header.acceptor.chosenUpTo, slot <= knownLastSlot, isLive(slot, at: place) {
+        if let slot, let knownLastSlot, slot > header.acceptor.chosenUpTo, slot <= knownLastSlot, isCurrentEntry(slot, at: place) {
             undecidedRowCount += 1
         }
         // No checksum covers a row's id, so trust it only if it matches the row's slot or directly follows the previous id.
         guard let slot,
-            isLive(slot, at: place) || slot <= header.acceptor.compactedUpTo && Int64(clamping: slot.rawValue) % size == place % size
+            isCurrentEntry(slot, at: place)
+                || slot <= header.acceptor.compactedUpTo && Int64(clamping: slot.rawValue) % size == place % size
         else {
             guard place == nextRowID, slot == nil else { return addUnreadableRows() }
             unreadableRowIDs.append(place..<place + 1)

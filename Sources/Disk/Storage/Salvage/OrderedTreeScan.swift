@@ -6,12 +6,12 @@ struct OrderedTreeScan {
     typealias Visitor = (RawRecord?) throws(StorageError) -> Void
 
     private let pages: RawPages
-    private var freePages: FreePages
+    private var freePages: FreePageDetector
     private var visitedPages = PageNumberSet()
 
     init(_ pages: RawPages) throws(StorageError) {
         self.pages = pages
-        freePages = try FreePages(pages)
+        freePages = try FreePageDetector(pages)
     }
 
     mutating func walk(from root: Int, _ visit: Visitor) throws(StorageError) {

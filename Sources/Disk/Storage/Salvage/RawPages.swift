@@ -41,11 +41,11 @@ struct RawPages: Sendable {
     /// later frame replaces it.
     func overlaid(with check: WriteAheadLog, at walPath: String, frameCount: Int? = nil) throws(StorageError) -> RawPages {
         var pages = self
-        try pages.overlay(check, at: walPath, frameCount: frameCount ?? check.committedFrameCount)
+        try pages.applyWAL(check, at: walPath, frameCount: frameCount ?? check.committedFrameCount)
         return pages
     }
 
-    private mutating func overlay(_ check: WriteAheadLog, at walPath: String, frameCount: Int) throws(StorageError) {
+    private mutating func applyWAL(_ check: WriteAheadLog, at walPath: String, frameCount: Int) throws(StorageError) {
         guard frameCount > 0, let log = try RawFile(walPath, fileSystem) else { return }
         walFile = log
         var uncommitted: [Int: Int] = [:]
@@ -78,7 +78,7 @@ struct RawPages: Sendable {
         _ path: String, inspecting inspect: @escaping (Int, [UInt8]) -> Void = { _, _ in },
         _ body: (borrowing Connection) throws(StorageError) -> Value
     ) throws(StorageError) -> Value {
-        let source: VirtualDatabase.Source = { (number) throws(StorageError) in
+        let source: VirtualDatabase.PageSource = { (number) throws(StorageError) in
             let page = try read(number)
             inspect(number, page)
             return page

@@ -85,7 +85,7 @@ enum AuxiliaryTable: String, CaseIterable {
         guard ["nbniiii", "nbbiiii"].contains(row.columnTypeLetters.prefix(7)), row.columns.count <= 8,
             let stage = KeyTransfer.Stage(rawValue: UInt8(clamping: row.integer(3))),
             let link = KeyTransfer.Link(number: Int64(bitPattern: row.unsignedRowID)),
-            let copy = row.isNull(7) ? KeyTransfer.Copy() : try? KeyTransfer.Copy(bytes: row.bytes(7))
+            let copy = row.isNull(7) ? KeyTransfer.CopyCounts() : try? KeyTransfer.CopyCounts(bytes: row.bytes(7))
         else { return nil }
         let keys = KeyBounds(lower: row.bytes(1), upper: row.isNull(2) ? nil : row.bytes(2))
         return KeyTransfer(

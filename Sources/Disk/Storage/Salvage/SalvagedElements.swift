@@ -52,7 +52,7 @@ struct SalvagedElements: ~Copyable {
         let offset = Int64(number) << 48
         let renumber = try connection.prepare("UPDATE element_rows SET long_value = ?3 WHERE collection = ?1 AND place = ?2")
         var wantedValues: Set<Int64> = []
-        var scan = try RecordScan(peer.pages)
+        var scan = try RecordScanner(peer.pages)
         try scan.visitUsedPages { (row, _) throws(StorageError) in
             guard RecordKind(row) == .collectionElement, incomplete.contains(row.unsignedInteger(0)),
                 try add(row, isPossiblyDeleted: true, connection), !row.isNull(4)
@@ -61,7 +61,7 @@ struct SalvagedElements: ~Copyable {
             wantedValues.insert(row.integer(4))
         }
         guard !wantedValues.isEmpty else { return }
-        scan = try RecordScan(peer.pages)
+        scan = try RecordScanner(peer.pages)
         try scan.visitUsedPages { (row, _) throws(StorageError) in
             guard RecordKind(row) == .longValue, let id = row.rowID.map(Int64.init), wantedValues.contains(id) else { return }
             try insertLongValue.run(with: id &+ offset, row.bytes(1))
@@ -86,14 +86,14 @@ struct SalvagedElements: ~Copyable {
 
     /// Tries to make a collection's elements match its hash, by deleting those that may not belong to it. Returns whether they match now.
     func tryRepairByRemovingStrays(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
-        guard case let excess = try checksumDiscrepancy(of: collection), excess != 0 else { return true }
+        guard case let excess = try checksumSumMinusHash(of: collection), excess != 0 else { return true }
         let delete = "DELETE FROM element_rows WHERE collection = ?1 AND"
         // If one element's checksum accounts for the whole mismatch, delete that element. It may belong to another collection, since an
         // element's collection id is not covered by any checksum.
         if let excess { try connection.prepare("\(delete) checksum = ?2").run(with: collection.id, excess) }
-        guard try self.checksumDiscrepancy(of: collection) != 0 else { return true }
+        guard try self.checksumSumMinusHash(of: collection) != 0 else { return true }
         try connection.prepare("\(delete) place IN (SELECT place FROM doubtful_elements WHERE collection = ?1)").run(with: collection.id)
-        return try self.checksumDiscrepancy(of: collection) == 0
+        return try self.checksumSumMinusHash(of: collection) == 0
     }
 
     /// Drops the keys whose collections are incomplete, and the elements that belong to no key. It keeps `drafts`: intact collections that
@@ -131,7 +131,7 @@ struct SalvagedElements: ~Copyable {
 
     /// Returns the sum of the elements' checksums minus the collection's hash, which is 0 if they match. Returns nil if an element is
     /// damaged.
-    private func checksumDiscrepancy(of collection: Collection) throws(StorageError) -> UInt64? {
+    private func checksumSumMinusHash(of collection: Collection) throws(StorageError) -> UInt64? {
         defer { selectElements.reset() }
         try selectElements.bind(collection.id, at: 1)
         var sum: UInt64 = 0

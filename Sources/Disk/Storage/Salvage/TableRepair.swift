@@ -39,13 +39,13 @@ struct TableRepair {
     private func isProvablyComplete(_ copyPath: String, by source: DamagedTable) throws(StorageError) -> Bool {
         let connection = try Database.connect(copyPath, .immutable, vfs: environment.vfs)
         let (state, machineHash) = (try TableState.read(connection), try connection.integer("SELECT machine_hash FROM state"))
-        return state?.contents == source.state?.contents && machineHash == source.recordedAuxiliaryTablesHash
+        return state?.comparableFields == source.state?.comparableFields && machineHash == source.recordedAuxiliaryTablesHash
     }
 }
 
 extension TableState {
     /// The state row's fields that affect a replica's answers, as strings, so that two state rows can be compared.
-    fileprivate var contents: [String] {
+    fileprivate var comparableFields: [String] {
         let numbers: [UInt64] = [
             appliedUpTo.rawValue, keyCount, largestRowID, keyRowsChecksum, lastAppliedStamp.rawValue, expiryClockMilliseconds,
         ]

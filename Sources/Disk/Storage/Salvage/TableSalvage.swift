@@ -42,14 +42,14 @@ package struct TableSalvage: ~Copyable {
         let connection = try Database.connect(path, .readWrite, vfs: environment.vfs)
         try connection.prepare("ATTACH ?1 AS notes").run(with: notes)
         try connection.execute("PRAGMA synchronous = OFF; PRAGMA notes.synchronous = OFF")
-        try connection.limitCache(byteCount: min(DatabaseKind.table.pageCacheBytes, environment.batchPageCacheBytesMax))
+        try connection.limitPageCache(byteCount: min(DatabaseKind.table.pageCacheBytes, environment.batchPageCacheBytesMax))
         func copyAndCheck() throws(StorageError) -> Outcome {
             let transaction = try connection.begin()
             var salvage = try TableSalvage(source, peers: peers, connection)
             let outcome = try salvage.copyAllRows(slot: slot, connection)
             try transaction.commit()
             try connection.execute("DETACH notes")
-            if let problem = try TableCheck.problems(of: connection).first { throw .damaged(source.path, problem) }
+            if let problem = try TableIntegrityCheck.problems(of: connection).first { throw .damaged(source.path, problem) }
             return outcome
         }
         guard let progress = source.pages.progress else { return try copyAndCheck() }
@@ -72,7 +72,7 @@ package struct TableSalvage: ~Copyable {
 
     private mutating func copyAllRows(slot: AppliedSlotHint, _ connection: borrowing Connection) throws(StorageError) -> Outcome {
         invariant(connection.isInTransaction, "a salvage fills its table in one transaction")
-        var scan = try RecordScan(source.pages)
+        var scan = try RecordScanner(source.pages)
         try scan.visitUsedPages { (record, tree) throws(StorageError) in try copyRecord(record, in: tree, connection) }
         damagedAuxiliaryTables.formUnion(AuxiliaryTable.allCases.filter { scan.isTreeDamaged($0.rawValue) })
         try scan.visitPossiblyDeletedRecords { (record) throws(StorageError) in try copyRecord(possiblyDeleted: record, connection) }
@@ -85,9 +85,10 @@ package struct TableSalvage: ~Copyable {
             statedHash: source.recordedKeyRowsHash, statedCount: statedCount, hasDestroyedRows: hasDestroyedRows, connection)
         try verifyAuxiliaryTablesHash(mayHaveStaleKeys: losses.mayHaveOutdatedValues, connection)
         for (number, peer) in zip(1..., peers) { try elements.copyLostElements(from: peer, number: number, connection) }
-        let drafts = try salvageUnfinishedCommands(connection)
+        let draftCollections = try salvageUnfinishedCommands(connection)
         try rewriteCrossShardTransactions(connection)
-        let lastCollection = try elements.dropIncompleteCollections(keepingUnfinished: drafts, lostKeys: &losses.lostKeys, connection)
+        let lastCollection = try elements.dropIncompleteCollections(
+            keepingUnfinished: draftCollections, lostKeys: &losses.lostKeys, connection)
         // If the record of moved key ranges is damaged, drop all of it. A partial record could make the shard refuse keys that it holds,
         // whereas an empty record lets it serve all keys.
         if damagedAuxiliaryTables.contains(.keyTransfer) { try KeyTransferTable.write([], connection) }
@@ -139,7 +140,7 @@ package struct TableSalvage: ~Copyable {
         let slot = source.estimatedAppliedSlot
         let lost = peer.state?.appliedUpTo == slot ? damagedAuxiliaryTables : []
         guard keys.copiedRowsHash != source.recordedKeyRowsHash || !lost.isEmpty else { return }
-        var scan = try RecordScan(peer.pages)
+        var scan = try RecordScanner(peer.pages)
         try scan.visitUsedPages { (record, _) throws(StorageError) in
             switch RecordKind(record) {
             case .keyRow where record.keyModifiedSlot <= slot.rawValue: try copyRecord(possiblyDeleted: record, connection)
@@ -193,10 +194,10 @@ package struct TableSalvage: ~Copyable {
     /// Keeps the partly applied commands if all of them can be resumed, and returns the collections that they are building. Otherwise it
     /// drops all of them, since each may depend on those before it.
     private mutating func salvageUnfinishedCommands(_ connection: borrowing Connection) throws(StorageError) -> [Collection] {
-        if let drafts = try DeferredCommandTable.readIfIntact(connection)?.drafts {
+        if let draftCollections = try DeferredCommandTable.readIfIntact(connection)?.draftCollections {
             var wholeCount = 0
-            for draft in drafts where try elements.tryRepairByRemovingStrays(draft, connection) { wholeCount += 1 }
-            if wholeCount == drafts.count { return drafts }
+            for draft in draftCollections where try elements.tryRepairByRemovingStrays(draft, connection) { wholeCount += 1 }
+            if wholeCount == draftCollections.count { return draftCollections }
         }
         damagedAuxiliaryTables.insert(.deferred)
         // `id % 4` is the row's type. Delete the commands (0) and their progress (1), but keep stored results (2) and the shard's own
@@ -220,7 +221,7 @@ package struct TableSalvage: ~Copyable {
         state.lastAppliedStamp = stateRowUnlessStale?.lastAppliedStamp ?? Stamp(rawValue: lastStamp ?? 0)
         state.expiryClockMilliseconds = source.state?.expiryClockMilliseconds ?? 0
         state.largestRowID = max(source.state?.largestRowID ?? 0, lastCollection)
-        try TableCheck.recountRows(connection, state).state.updateRow(with: try connection.prepare(TableState.updateSQL))
+        try TableIntegrityCheck.recomputeTotals(connection, state).state.updateRow(with: try connection.prepare(TableState.updateSQL))
         try connection.execute("INSERT OR REPLACE INTO refusals SELECT applied_up_to, 'unknown' FROM state")
         return state.appliedUpTo
     }

@@ -50,16 +50,18 @@ enum Schema {
             // Every release records a checksum with each schema migration. So a migration without one means damage, such as a zeroed
             // sector.
             let gaps = (try? connection.integer("SELECT count(*) FROM migrations WHERE ifnull(length(checksum), 0) = 0")) ?? 0
-            if kind == .table, error.kind == .newerVersion, gaps > 0 { throw damage("its record of migrations has gaps", connection, kind) }
+            if kind == .table, error.kind == .newerVersion, gaps > 0 {
+                throw damageError("its record of migrations has gaps", connection, kind)
+            }
             let newest = Int64(kind.migrations.count)
             let isOfHeader = error.kind == .foreign || (try? connection.integer("PRAGMA user_version")) != newest
             let ownTable = kind == .ledger ? "identity" : "state"
             guard isOfHeader, (try? connection.integer("SELECT count(*) FROM migrations, \(ownTable)")) == newest else { throw error }
-            throw damage("its header has changed", connection, kind)
+            throw damageError("its header has changed", connection, kind)
         }
     }
 
-    private static func damage(_ problem: String, _ connection: borrowing Connection, _ kind: DatabaseKind) -> StorageError {
+    private static func damageError(_ problem: String, _ connection: borrowing Connection, _ kind: DatabaseKind) -> StorageError {
         kind == .ledger ? .ledgerDamaged(connection.path, problem) : StorageError(.damaged, "\(connection.path) is damaged: \(problem)")
     }
 
@@ -91,7 +93,7 @@ enum Schema {
         for operation in Catalog.variants where operation is any WriteOperation {
             let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
             let number = Int64(operation.code.number) + (operation.code.isCollection ? 256 : 0)
-            try insert.run(with: number, operation.name, "\(operation.code.viewSteps)")
+            try insert.run(with: number, operation.name, "\(operation.code.sqlViewLayout)")
         }
     }
 

@@ -59,7 +59,7 @@ enum ViewsAndTriggers {
     /// Replaces views and triggers by editing `sqlite_schema` directly, since `DROP` can't find an object that SQLite failed to parse.
     private static func replace(_ removed: [Definition], by added: [Definition], _ connection: borrowing Connection) throws(StorageError) {
         let transaction = try connection.begin()
-        try connection.editingSchema { () throws(StorageError) in
+        try connection.withWritableSchema { () throws(StorageError) in
             let delete = try connection.prepare("DELETE FROM sqlite_schema WHERE type IN ('view', 'trigger') AND CAST(name AS TEXT) = ?1")
             for definition in removed { try delete.run(with: definition.name) }
             let insert = try connection.prepare("INSERT INTO sqlite_schema VALUES (?1, ?2, ?3, 0, ?4)")

@@ -32,7 +32,7 @@ enum SnapshotFile {
             try connection.execute("PRAGMA synchronous = OFF")
             let transaction = try connection.begin()
             try connection.execute("DELETE FROM migrations WHERE number = 25; PRAGMA user_version = 24")
-            try connection.editingSchema { () throws(StorageError) in
+            try connection.withWritableSchema { () throws(StorageError) in
                 try connection.execute(
                     "UPDATE sqlite_schema SET sql = replace(sql, 'RAISE(ROLLBACK', 'RAISE(ABORT') WHERE type = 'trigger'")
             }
@@ -106,7 +106,7 @@ enum SnapshotFile {
                 try connection.execute("DELETE FROM sessions")
                 try AuxiliaryStateTables.updateCombinedChecksum(connection)
             }
-            try state.writeOwner(connection)
+            try state.writeOwnerColumns(connection)
             try transaction.commit()
         }
         try environment.fileSystem.sync(path)

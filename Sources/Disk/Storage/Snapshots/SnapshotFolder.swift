@@ -15,7 +15,7 @@ struct SnapshotFolder: Sendable {
     let path: String
     let fileSystem: any StorageFileSystem
     /// The complete snapshots in the folder, newest first.
-    private(set) var snapshots: [SnapshotOffer] = []
+    private(set) var snapshots: [SnapshotDescriptor] = []
     private var retentionStateBySlot: [Slot: SnapshotRetentionState] = [:]
 
     var snapshotInProgressPath: String { path + "/making.sqlite" }
@@ -38,11 +38,11 @@ struct SnapshotFolder: Sendable {
     }
 
     /// The snapshots that survive a restart, newest first. The caller still has to verify their files.
-    static func confirmedSnapshots(in path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> [SnapshotOffer] {
-        var offers: [SnapshotOffer] = []
+    static func confirmedSnapshots(in path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> [SnapshotDescriptor] {
+        var offers: [SnapshotDescriptor] = []
         for slot in try slots(in: path, fileSystem) {
             if let line = try SnapshotHashFile(at: slot, in: path, fileSystem), line.isConfirmedByQuorum {
-                offers.append(line.describedSnapshot)
+                offers.append(line.snapshotOffer)
             }
         }
         return offers
@@ -66,7 +66,7 @@ struct SnapshotFolder: Sendable {
     }
 
     /// The newest snapshot at `slot` or above whose rows a quorum has confirmed. The caller still has to verify its file.
-    func newestConfirmedByQuorum(atLeast slot: Slot) -> SnapshotOffer? {
+    func newestConfirmedByQuorum(atLeast slot: Slot) -> SnapshotDescriptor? {
         snapshots.first { $0.slot >= slot && $0.rowsHashAwaitingQuorum == nil }
     }
 
@@ -82,18 +82,18 @@ struct SnapshotFolder: Sendable {
         do { return try fileSystem.byteCount(of: filePath(slot)) != nil } catch { return true }
     }
 
-    func snapshot(at slot: Slot) -> SnapshotOffer? { snapshots.first { $0.slot == slot } }
+    func snapshot(at slot: Slot) -> SnapshotDescriptor? { snapshots.first { $0.slot == slot } }
 
     /// Durably renames the synced file at `snapshotInProgressPath` to the snapshot at the slot of `state`. Then it deletes the oldest
     /// snapshots beyond `countMax`, except those being sent and the newest one that a quorum has confirmed.
     mutating func addFinishedSnapshot(_ state: TableState, byteCount size: UInt64, hash: UInt64, countMax: Int) throws(StorageError)
-        -> SnapshotOffer
+        -> SnapshotDescriptor
     {
         let slot = state.appliedUpTo
         let rows = TableHash(slot: slot, value: state.keyRowsChecksum, isFromUnverifiedSnapshot: state.isUnverifiedCopyFromPeer)
-        let offer = SnapshotOffer(slot: slot, byteCount: size, fileHash: hash, rowsHashAwaitingQuorum: rows)
+        let offer = SnapshotDescriptor(slot: slot, byteCount: size, fileHash: hash, rowsHashAwaitingQuorum: rows)
         try delete(slot)
-        try fileSystem.write(SnapshotHashFile(describedSnapshot: offer).bytes, to: hashFilePath(slot), at: 0)
+        try fileSystem.write(SnapshotHashFile(snapshotOffer: offer).bytes, to: hashFilePath(slot), at: 0)
         try fileSystem.sync(hashFilePath(slot))
         try fileSystem.rename(snapshotInProgressPath, to: filePath(slot))
         try fileSystem.syncDirectory(path)
@@ -110,10 +110,10 @@ struct SnapshotFolder: Sendable {
     /// Records that a quorum of replicas had the same rows as this snapshot at its slot, so that it may be used to rebuild the table.
     mutating func markConfirmedByQuorum(at slot: Slot) throws(StorageError) {
         guard let index = snapshots.firstIndex(where: { $0.slot == slot }), snapshots[index].rowsHashAwaitingQuorum != nil else { return }
-        let offer = SnapshotOffer(slot: slot, byteCount: snapshots[index].byteCount, fileHash: snapshots[index].fileHash)
+        let offer = SnapshotDescriptor(slot: slot, byteCount: snapshots[index].byteCount, fileHash: snapshots[index].fileHash)
         // Overwrite the hash file in place: the new line is longer, so nothing of the old one remains. A torn write leaves an invalid line,
         // and the next start then deletes the snapshot.
-        try fileSystem.write(SnapshotHashFile(describedSnapshot: offer).bytes, to: hashFilePath(slot), at: 0)
+        try fileSystem.write(SnapshotHashFile(snapshotOffer: offer).bytes, to: hashFilePath(slot), at: 0)
         try fileSystem.sync(hashFilePath(slot))
         snapshots[index] = offer
     }
@@ -127,7 +127,7 @@ struct SnapshotFolder: Sendable {
     }
 
     /// Reads the whole snapshot, and returns whether it still has its size and hash. If not, it also deletes the snapshot.
-    mutating func verifyOrDelete(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
+    mutating func verifyOrDelete(_ offer: SnapshotDescriptor) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: filePath(offer.slot)) == offer.byteCount,
             try SnapshotHash.ofFile(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.fileHash
         else {
@@ -138,7 +138,7 @@ struct SnapshotFolder: Sendable {
     }
 
     /// Returns the snapshot's chunk at `offset`. If the file turns out to be damaged, deletes it and returns nil.
-    mutating func readChunk(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
+    mutating func readChunk(_ offer: SnapshotDescriptor, at offset: UInt64) throws(StorageError) -> [UInt8]? {
         // A snapshot is normally verified when it is offered. A peer that resumes a download after this node's restart skips that step, so
         // verify the file here.
         if self[offer.slot].transferStage == .unused, try !verifyOrDelete(offer) { return nil }
@@ -169,7 +169,7 @@ struct SnapshotFolder: Sendable {
         snapshots.reversed().filter { self[$0.slot].isCoveredByTable }.map {
             SnapshotSpaceAllocator.DeletableSnapshot(
                 path: filePath($0.slot), byteCount: $0.byteCount, isInTransfer: self[$0.slot].isInTransfer,
-                isOfferedForTransfer: self[$0.slot].isOfferedButUnread, reportDeletion: noticed)
+                isOfferedForTransfer: self[$0.slot].isOfferedButUnread, onDeletion: noticed)
         }
     }
 }

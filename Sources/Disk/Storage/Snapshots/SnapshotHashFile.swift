@@ -5,13 +5,13 @@ import DecreeSQLite
 /// The one line in a snapshot's `SLOT.hash`: the slot and the snapshot's size in decimal, and its hash in hexadecimal. The word `agreed`
 /// follows once a quorum of replicas has confirmed the snapshot's rows.
 struct SnapshotHashFile {
-    let describedSnapshot: SnapshotOffer
+    let snapshotOffer: SnapshotDescriptor
 
     private static let quorumConfirmedMarker = "agreed"
 
-    var isConfirmedByQuorum: Bool { describedSnapshot.rowsHashAwaitingQuorum == nil }
+    var isConfirmedByQuorum: Bool { snapshotOffer.rowsHashAwaitingQuorum == nil }
 
-    init(describedSnapshot: SnapshotOffer) { self.describedSnapshot = describedSnapshot }
+    init(snapshotOffer: SnapshotDescriptor) { self.snapshotOffer = snapshotOffer }
 
     /// Reads `SLOT.hash`. Returns nil if it or its snapshot is missing, if it is malformed, or if its slot or size is not the snapshot's.
     init?(at slot: Slot, in folder: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
@@ -26,12 +26,12 @@ struct SnapshotHashFile {
         else { return nil }
         // Mark an unconfirmed snapshot by a non-nil `rowsHashAwaitingQuorum`. The file does not store that hash, so 0 is a placeholder.
         let rows = words.count == 4 ? nil : TableHash(slot: slot, value: 0)
-        describedSnapshot = SnapshotOffer(slot: slot, byteCount: size, fileHash: hash, rowsHashAwaitingQuorum: rows)
+        snapshotOffer = SnapshotDescriptor(slot: slot, byteCount: size, fileHash: hash, rowsHashAwaitingQuorum: rows)
     }
 
     var bytes: [UInt8] {
         let words =
-            ["\(describedSnapshot.slot.rawValue)", "\(describedSnapshot.byteCount)", hexadecimal(describedSnapshot.fileHash)]
+            ["\(snapshotOffer.slot.rawValue)", "\(snapshotOffer.byteCount)", hexadecimal(snapshotOffer.fileHash)]
             + (isConfirmedByQuorum ? [Self.quorumConfirmedMarker] : [])
         return Array((words.joined(separator: " ") + "\n").utf8)
     }

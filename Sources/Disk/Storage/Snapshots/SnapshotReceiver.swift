@@ -13,7 +13,7 @@ struct SnapshotReceiver: Sendable {
     private(set) var incoming: IncomingSnapshot?
 
     struct IncomingSnapshot: Hashable, Sendable {
-        let offer: SnapshotOffer
+        let offer: SnapshotDescriptor
         var storedBytes: UInt64 = 0
         fileprivate var syncedBytes: UInt64 = 0
 
@@ -41,7 +41,7 @@ struct SnapshotReceiver: Sendable {
     /// Appends a chunk, and returns how many bytes of the snapshot are stored now. A chunk that would leave a gap, or that is stored
     /// already, is ignored.
     mutating func store(_ chunk: SnapshotChunk) throws(StorageError) -> UInt64 {
-        let offer = SnapshotOffer(slot: Slot(chunk.slot), byteCount: chunk.byteCount, fileHash: chunk.hash)
+        let offer = SnapshotDescriptor(slot: Slot(chunk.slot), byteCount: chunk.byteCount, fileHash: chunk.hash)
         if incoming?.offer != offer { try beginTransfer(offer) }
         guard var incoming, chunk.offset == incoming.storedBytes, !chunk.bytes.isEmpty,
             chunk.offset + UInt64(chunk.bytes.count) <= offer.byteCount
@@ -75,7 +75,7 @@ struct SnapshotReceiver: Sendable {
         try deleteStaleFiles()
     }
 
-    private mutating func beginTransfer(_ offer: SnapshotOffer) throws(StorageError) {
+    private mutating func beginTransfer(_ offer: SnapshotDescriptor) throws(StorageError) {
         try discardTransfer()
         try fileSystem.write([], to: partialFilePath(offer.slot), at: 0)
         let incoming = IncomingSnapshot(offer: offer)
@@ -109,7 +109,7 @@ struct SnapshotReceiver: Sendable {
         guard numbers.count == 5, numbers.prefix(4).reduce(UInt64(0), { Checksum.combine($0, $1) }) == numbers[4],
             numbers[0] == slot.rawValue, numbers[3] <= min(length, numbers[1])
         else { return nil }
-        let offer = SnapshotOffer(slot: slot, byteCount: numbers[1], fileHash: numbers[2])
+        let offer = SnapshotDescriptor(slot: slot, byteCount: numbers[1], fileHash: numbers[2])
         return IncomingSnapshot(offer: offer, storedBytes: numbers[3], syncedBytes: numbers[3])
     }
 }

@@ -46,7 +46,7 @@ extension SnapshotStore {
             throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
         let offer = incoming.offer
-        var checksums = PageChecksums(PageMap(unknownBytes: offer.byteCount))
+        var checksums = PageChecksums(PageChecksumMap(unknownBytes: offer.byteCount))
         guard
             try SnapshotHash.ofFile(
                 state.receiver.partialFilePath(slot), byteCount: offer.byteCount, environment.fileSystem, checksums: checksums)

@@ -68,7 +68,7 @@ extension SnapshotStore {
 
     private func storeOldestPendingChunk(_ state: inout SnapshotStoreState) throws(StorageError) -> StorageEvent? {
         guard let chunk = state.pendingChunks.first else { return nil }
-        let offer = SnapshotOffer(slot: Slot(chunk.slot), byteCount: chunk.byteCount, fileHash: chunk.hash)
+        let offer = SnapshotDescriptor(slot: Slot(chunk.slot), byteCount: chunk.byteCount, fileHash: chunk.hash)
         if let incoming = state.receiver.incoming, incoming.offer != offer { try discardIncomingSnapshot(&state) }
         var shortage = claimDiskSpace(offer.byteCount, state)
         if shortage != nil {
@@ -86,7 +86,7 @@ extension SnapshotStore {
             state.pendingChunks.removeFirst()
             state.timeoutChecksSinceLastChunk = 0
             if upTo == offer.byteCount {
-                snapshotSpace.releaseClaimedSpace(state.folder.snapshotBeingInstalledPath)
+                snapshotSpace.releaseReservedSpace(state.folder.snapshotBeingInstalledPath)
             } else {
                 _ = claimDiskSpace(offer.byteCount, state)
             }
@@ -105,7 +105,7 @@ extension SnapshotStore {
     /// nothing: its snapshot is only a few bytes, and installing it frees space by truncating the log.
     private func claimDiskSpace(_ byteCount: UInt64, _ state: SnapshotStoreState) -> DiskShortage? {
         guard !tableStateAtOpen.incarnation.isWitness, state.receiver.incoming?.isComplete != true else { return nil }
-        return snapshotSpace.claimSpace(
+        return snapshotSpace.reserveSpace(
             state.folder.snapshotBeingInstalledPath, byteCount: byteCount, written: state.receiver.incoming?.storedBytes ?? 0)
     }
 
@@ -118,6 +118,6 @@ extension SnapshotStore {
     func discardIncomingSnapshot(_ state: inout SnapshotStoreState) throws(StorageError) {
         try state.receiver.discardTransfer()
         state.timeoutChecksSinceLastChunk = 0
-        snapshotSpace.releaseClaimedSpace(state.folder.snapshotBeingInstalledPath)
+        snapshotSpace.releaseReservedSpace(state.folder.snapshotBeingInstalledPath)
     }
 }

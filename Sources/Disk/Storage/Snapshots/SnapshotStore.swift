@@ -50,7 +50,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         executor.enqueue { [self] in
             guard !tableStateAtOpen.incarnation.isWitness else { return handlers.onCompletion(.snapshotReadyToSend(nil)) }
             // Requests for snapshots have to be answered in order, so offer an existing snapshot only if no earlier request is waiting.
-            let found: SnapshotOffer?? = state.perform { (state) throws(StorageError) in
+            let found: SnapshotDescriptor?? = state.perform { (state) throws(StorageError) in
                 if !isFresh, state.minimumSlotsOfWaitingRequests.isEmpty,
                     let offer = try offerNewestIntactSnapshot(atLeast: atLeast, &state)
                 {
@@ -100,14 +100,14 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         executor.enqueue { [self] in
             _ = state.perform { (state) throws(StorageError) in
                 snapshotSpace.setDeletableSnapshots([], in: state.folder.path)
-                snapshotSpace.releaseClaimedSpace(state.folder.snapshotBeingInstalledPath)
-                snapshotSpace.releaseClaimedSpace(state.folder.snapshotInProgressPath)
+                snapshotSpace.releaseReservedSpace(state.folder.snapshotBeingInstalledPath)
+                snapshotSpace.releaseReservedSpace(state.folder.snapshotInProgressPath)
             }
             state.close()
         }
     }
 
-    private func offerNewestIntactSnapshot(atLeast: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
+    private func offerNewestIntactSnapshot(atLeast: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> SnapshotDescriptor? {
         while let offer = state.folder.newestConfirmedByQuorum(atLeast: atLeast) {
             if try offerIfIntactElseDelete(offer, &state) { return offer }
         }
@@ -115,7 +115,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     /// Verifies an existing snapshot before it is offered again to a peer or a backup. If it is damaged, deletes it and returns false.
-    private func offerIfIntactElseDelete(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
+    private func offerIfIntactElseDelete(_ offer: SnapshotDescriptor, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
         let slot = offer.slot
         let isOffered: Bool? = try withSnapshotFile(offer, &state) { (state) throws(StorageError) in
             guard try state.folder.verifyOrDelete(offer) else { return nil }
@@ -132,7 +132,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     /// Runs `body`, which reads a snapshot's file, and returns its result. `body` returns nil to report damage. In that case, or if the
     /// file is gone, this deletes the snapshot and returns nil.
     private func withSnapshotFile<Value>(
-        _ offer: SnapshotOffer, _ state: inout SnapshotStoreState, _ body: (inout SnapshotStoreState) throws(StorageError) -> Value?
+        _ offer: SnapshotDescriptor, _ state: inout SnapshotStoreState, _ body: (inout SnapshotStoreState) throws(StorageError) -> Value?
     ) throws(StorageError) -> Value? {
         defer { publishDeletableSnapshots(&state) }
         do throws(StorageError) {
@@ -202,7 +202,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     private func finishSnapshot(_ copy: FinishedTableCopy, _ group: ConfigurationHistory) {
         executor.assertCallerIsOnExecutor()
-        let outcome = state.performCatchingFullOrBusy { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
+        let outcome = state.performCatchingFullOrBusy { (state) throws(StorageError) -> Result<SnapshotDescriptor, SnapshotFailure> in
             do throws(StorageError) {
                 return try saveAsSnapshot(copy, group, &state)
             } catch {
@@ -220,7 +220,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     private func saveAsSnapshot(
         _ copy: FinishedTableCopy, _ group: ConfigurationHistory, _ state: inout SnapshotStoreState
-    ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
+    ) throws(StorageError) -> Result<SnapshotDescriptor, SnapshotFailure> {
         let tableState = copy.state
         let path = state.folder.snapshotInProgressPath
         // If a snapshot at this slot exists already, keep it and discard the new copy, since a peer may be downloading the existing file.
@@ -239,12 +239,12 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         var shortage: DiskShortage?
         let hash: UInt64 = try SnapshotHash.ofFile(path, byteCount: size, environment.fileSystem, checksums: copy.checksums) {
             handlers.onCompletion(.snapshotMakingProgressed)
-            shortage = snapshotSpace.claimSpace(path, byteCount: size, written: size)
+            shortage = snapshotSpace.reserveSpace(path, byteCount: size, written: size)
             return shortage == nil
         }
         if let shortage { return .failure(.lacksSpace(shortage)) }
         try environment.fileSystem.sync(path)
-        let offer: SnapshotOffer = try state.folder.addFinishedSnapshot(
+        let offer: SnapshotDescriptor = try state.folder.addFinishedSnapshot(
             tableState, byteCount: size, hash: hash, countMax: environment.limits.snapshotsKeptMax)
         state.folder[offer.slot].transferStage = .offered
         publishDeletableSnapshots(&state)
@@ -263,11 +263,11 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         answerSnapshotRequests(nil)
     }
 
-    private func answerSnapshotRequests(_ offer: SnapshotOffer?) {
+    private func answerSnapshotRequests(_ offer: SnapshotDescriptor?) {
         let waiting = state.perform { (state) throws(StorageError) in
             defer { state.minimumSlotsOfWaitingRequests = [] }
             state.isMakingSnapshot = false
-            snapshotSpace.releaseClaimedSpace(state.folder.snapshotInProgressPath)
+            snapshotSpace.releaseReservedSpace(state.folder.snapshotInProgressPath)
             return state.minimumSlotsOfWaitingRequests
         }
         // Answer nil to each request that needs a later slot than this snapshot has.

@@ -19,6 +19,6 @@ extension TableFiles {
         try fileSystem.syncDirectory(directory)
         store.tablePath = tablePath
         fileSystem.prepareWALIndex(of: tablePath)
-        return (state, PageChecksums(PageMap(checksums: checksums.stored), store: store))
+        return (state, PageChecksums(PageChecksumMap(checksums: checksums.stored), store: store))
     }
 }

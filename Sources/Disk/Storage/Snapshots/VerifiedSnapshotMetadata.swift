@@ -19,7 +19,7 @@ struct VerifiedSnapshotMetadata: Sendable {
         let version = try Schema.checkCompatibility(connection, .table)
         guard version > 0 else { throw StorageError(.damaged, "\(path) is empty") }
         let hasCheckedPages = hasMakersHash && version >= Schema.firstVersionWithPageChecksums
-        if !hasCheckedPages, let problem = try TableCheck.problems(of: connection).first { throw .damaged(path, problem) }
+        if !hasCheckedPages, let problem = try TableIntegrityCheck.problems(of: connection).first { throw .damaged(path, problem) }
         guard let state = try TableState.read(connection) else { throw StorageError(.damaged, "\(path) has no state row") }
         guard !state.incarnation.isWitness else { throw StorageError(.foreign, "\(path) is the table of a witness, which has no keys") }
         self.tableState = state
@@ -27,10 +27,10 @@ struct VerifiedSnapshotMetadata: Sendable {
         tableHash = try SessionTable.read(connection).reduce(state.keyRowsChecksum) { $0 &+ RowChecksum.of($1) }
     }
 
-    /// Creates the snapshot of a witness, which stores no keys. The file received at `path` holds only a `LogStart`: the slot after which
+    /// Creates the snapshot of a witness, which stores no keys. The file received at `path` holds only a `WitnessLogStart`: the slot after which
     /// the witness's log begins. That file is replaced with an empty table at that slot.
     init(replacingLogStartAt path: String, of witness: TableState, _ environment: StorageEnvironment) throws(StorageError) {
-        guard let start = LogStart(bytes: try environment.fileSystem.read(path, at: 0, count: SnapshotChunk.bytesMax)) else {
+        guard let start = WitnessLogStart(bytes: try environment.fileSystem.read(path, at: 0, count: SnapshotChunk.bytesMax)) else {
             throw StorageError(.damaged, "\(path) does not say where the log of a witness begins")
         }
         try environment.fileSystem.delete(path)

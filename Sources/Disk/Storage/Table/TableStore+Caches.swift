@@ -27,7 +27,7 @@ extension TableStore {
         if before - share.bytesPerCache >= Self.heapTrimThresholdBytes { HeapTrimmer.scheduleTrim() }
         guard goesOn == true else { return }
         executor.enqueue(after: TableCacheShare.renewalInterval) { [weak self] in self?.rebalanceCacheMemory(share) }
-        if let scan = table.perform({ (table) throws(StorageError) in table.claimHintScan() }), let scan { continueHintScan(scan) }
+        if let scan = table.perform({ (table) throws(StorageError) in table.makeHintScanIfDue() }), let scan { continueHintScan(scan) }
     }
 
     private func continueHintScan(_ scan: RowIDHintScan) {

@@ -79,7 +79,7 @@ extension TableStore {
     /// Applies log entries without reporting their outcomes. Then it passes the slot and the stamp that the table has reached to `then`.
     func replay(_ entries: [SlottedEntry], then: @escaping @Sendable (_ slot: Slot, _ stamp: Stamp) -> Void) {
         executor.enqueue { [self] in
-            let isDone = TableWork.runCallback { [self] in
+            let isDone = TableRequest.runCallback { [self] in
                 let point = table.perform { (table) throws(StorageError) in (table.appliedUpTo, table.appliedStamp) }
                 if let point { then(point.0, point.1) }
             }

@@ -91,7 +91,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             isPollingForDiskPages.store(false, ordering: .relaxed)
             withTableLocked { (table, after) throws(StorageError) in
                 table.requestRowsFromDisk(forLater: entries)
-                try performWork(.apply(entries), &table, &after)
+                try performRequests(.apply(entries), &table, &after)
             }
         }
     }
@@ -108,7 +108,9 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
 
     package func dropOldestReads(keeping count: Int) { executor.enqueue { [self] in performOrQueue(.dropOldestReads(keeping: count)) } }
 
-    package func readOnView(_ query: Query, at time: ReadTime) { executor.enqueue { [self] in performOrQueue(.readOnView(query, time)) } }
+    package func readOnSeparateThread(_ query: Query, at time: ReadTime) {
+        executor.enqueue { [self] in performOrQueue(.readOnSeparateThread(query, time)) }
+    }
 
     package func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? {
         tryInlineRead { $0.answerInline(query, at: point) }
@@ -268,14 +270,14 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     }
 
     /// Performs `work` now, or queues it if the table is blocked or earlier work waits. This keeps all answers in order.
-    func performOrQueue(_ work: TableWork) {
-        withTableLocked { (table, after) throws(StorageError) in try performWork(work, &table, &after) }
+    func performOrQueue(_ work: TableRequest) {
+        withTableLocked { (table, after) throws(StorageError) in try performRequests(work, &table, &after) }
     }
 
     /// Performs the queued entries and reads, until none are left or the table is blocked again.
     func drainBacklog() {
         guard !table.isClosing else { return }
-        withTableLocked { (table, after) throws(StorageError) in try performWork(table.backlog.takeAll(), &table, &after) }
+        withTableLocked { (table, after) throws(StorageError) in try performRequests(table.backlog.takeAll(), &table, &after) }
     }
 
     /// Runs `body` under the table's lock, and collects the events to send, the batch to write and the timers to start. They are handled
@@ -290,7 +292,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             try body(&table, &after)
             try table.endReadTransaction()
             isPollingForDiskPages.store(
-                table.waitingReads.isAwaitingDisk || table.backlog.threadYield?.loadsAwaitingDisk.isEmpty == false,
+                table.waitingReads.isAwaitingDisk || table.backlog.queuePause?.loadsAwaitingDisk.isEmpty == false,
                 ordering: .relaxed)
             if let parts = table.takeTransactionRecordChanges() { after.insertRecordChangesEvent(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
@@ -304,7 +306,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
             }
             // The changes in memory have just moved into a batch, so work that waited for free memory can continue.
             if !after.batchesToWrite.isEmpty, !table.mustQueueWork {
-                try performWork(table.backlog.takeAll(), &table, &after)
+                try performRequests(table.backlog.takeAll(), &table, &after)
                 try table.endReadTransaction()
             }
             after.mustStartBatchTimer = table.claimBatchTimerStart()
@@ -322,7 +324,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     private func pollForRequestedPages() {
         withTableLocked { (table, after) throws(StorageError) in
             table.pollForRequestedPages()
-            if !table.mustQueueWork { try performWork(table.backlog.takeAll(), &table, &after) }
+            if !table.mustQueueWork { try performRequests(table.backlog.takeAll(), &table, &after) }
         }
     }
 
@@ -376,7 +378,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
     private func didWriteBatch() {
         withTableLocked { (table, after) throws(StorageError) in
             table.didWriteBatch()
-            try performWork(table.backlog.takeAll(), &table, &after)
+            try performRequests(table.backlog.takeAll(), &table, &after)
         }
     }
 
@@ -393,12 +395,14 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         }
     }
 
-    private func performWork(_ works: [TableWork], _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock) throws(StorageError) {
-        for (index, work) in works.enumerated() { try performWork(work, before: works[(index + 1)...], &table, &after) }
+    private func performRequests(_ works: [TableRequest], _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock)
+        throws(StorageError)
+    {
+        for (index, work) in works.enumerated() { try performRequests(work, before: works[(index + 1)...], &table, &after) }
     }
 
-    private func performWork(
-        _ work: TableWork, before later: ArraySlice<TableWork> = [], _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock
+    private func performRequests(
+        _ work: TableRequest, before later: ArraySlice<TableRequest> = [], _ table: inout AppliedTable, _ after: inout ActionsAfterUnlock
     ) throws(StorageError) {
         if table.isReadyForWork { table.requestRowsFromDisk(for: work, followedBy: later) }
         guard table.isReadyForWork || table.mayOvertakeBacklog(work) else { return table.backlog.append(work) }
@@ -426,7 +430,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
         case .runJob(let job):
             try table.run(job)
             after.events.append(.tableJobDone)
-        case .readOnView(let query, let time): startLongRead(query, at: time, &table, &after)
+        case .readOnSeparateThread(let query, let time): startLongRead(query, at: time, &table, &after)
         case .openRowsView:
             after.events.append(.rowsViewOpened(table.openView { [weak self] in self?.failTable(with: $0) }, table.stateMachine))
         case .findExpiredKeys(let time, let fromStart, let onlyDebt):
@@ -480,7 +484,7 @@ package final class TableStore: TablePort, TableMaintenanceHooks, Sendable {
 }
 
 /// One request to a table, such as entries to apply or queries to answer. The table performs requests in the order of their arrival.
-enum TableWork: Sendable {
+enum TableRequest: Sendable {
     case apply([SlottedEntry])
     /// Applies entries without reporting their outcomes.
     case replay([SlottedEntry])
@@ -488,7 +492,7 @@ enum TableWork: Sendable {
     /// Continues answering the reads that had to wait (`WaitingReads`), for one more time slice.
     case resumeWaitingReads
     case dropOldestReads(keeping: Int)
-    case readOnView(Query, ReadTime)
+    case readOnSeparateThread(Query, ReadTime)
     case runJob(any TableJob)
     case openRowsView
     case findExpiredKeys(UInt64, includingReported: Bool, onlyToKeepUp: Bool)

@@ -9,7 +9,7 @@ struct ClosedLedgerFiles: Sendable {
     private(set) var wal: WriteAheadLog
     let endMarker: LedgerEndMarker?
     /// The file's pages without the write-ahead log.
-    private let filePages: RawPages
+    private let mainFilePages: RawPages
     private let fileSystem: any StorageFileSystem
 
     /// The path of a hard link to the `-wal`. When a read-write `sqlite3` shell exits, it checkpoints the `-wal` up to the first bad frame
@@ -17,12 +17,12 @@ struct ClosedLedgerFiles: Sendable {
     static func walLinkPath(ofLedger path: String) -> String { path + "-wal.link" }
 
     /// The path of a damaged ledger's repaired copy. While this file exists, it takes precedence over the ledger (`LedgerRepair`).
-    static func repairedPath(ofLedger path: String) -> String { path + ".repaired" }
+    static func repairedCopyPath(ofLedger path: String) -> String { path + ".repaired" }
 
     init(path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         self.path = path
         self.fileSystem = fileSystem
-        filePages = try RawPages(path: path, fileSystem)
+        mainFilePages = try RawPages(path: path, fileSystem)
         endMarker = try LedgerEndMarker.read(ofLedger: path, fileSystem)
         walPath = path + "-wal"
         wal = try WriteAheadLog(path: walPath, fileSystem)
@@ -35,23 +35,25 @@ struct ClosedLedgerFiles: Sendable {
     var usesWALLink: Bool { walPath != path + "-wal" }
 
     /// Returns the pages as SQLite would see them. Like SQLite, it ignores the write-ahead log if the main file is empty.
-    func pages() throws(StorageError) -> RawPages { filePages.pageCount == 0 ? filePages : try filePages.overlaid(with: wal, at: walPath) }
+    func pages() throws(StorageError) -> RawPages {
+        mainFilePages.pageCount == 0 ? mainFilePages : try mainFilePages.overlaid(with: wal, at: walPath)
+    }
 
     /// Returns the pages including the commits that follow bad WAL frames. Returns nil if the page number of a bad frame is unknown.
     func pagesPastBadFrames() throws(StorageError) -> RawPages? {
         guard let count = wal.salvageableFrameCount else { return nil }
-        return try filePages.overlaid(with: wal, at: walPath, frameCount: count)
+        return try mainFilePages.overlaid(with: wal, at: walPath, frameCount: count)
     }
 
     /// Returns the pages with the write-ahead log applied, or those of the main file alone if they hold a later state.
-    func newestPages() throws(StorageError) -> RawPages {
+    func pagesOfNewestState() throws(StorageError) -> RawPages {
         let pages = try pages()
-        guard pages.hasWALPages, let inFile = try position(of: filePages) else { return pages }
-        return try position(of: pages)?.lagDescription(comparedTo: inFile) == nil ? pages : filePages
+        guard pages.hasWALPages, let inFile = try position(of: mainFilePages) else { return pages }
+        return try position(of: pages)?.lagDescription(comparedTo: inFile) == nil ? pages : mainFilePages
     }
 
     /// Returns the ledger's contents, or nil if the ledger is new. Throws if it needs a repair or has lost commits.
-    func checkedContents() throws(StorageError) -> LedgerContents? {
+    func verifiedContents() throws(StorageError) -> LedgerContents? {
         try requireIntactWAL()
         let contents = try pages().withConnection(path) { (connection) throws(StorageError) in try LedgerContents(connection) }
         if let contents { try requireNoLostCommits(contents) }
@@ -66,11 +68,11 @@ struct ClosedLedgerFiles: Sendable {
 
     /// Throws if the ledger has lost commits: its files record a later position than `found`, or they do not belong together.
     func requireNoLostCommits(_ found: LedgerContents) throws(StorageError) {
-        let inFile = wal.frameCountSinceRestart > 0 ? try position(of: filePages) : nil
+        let inFile = wal.frameCountSinceRestart > 0 ? try position(of: mainFilePages) : nil
         if let lagDescription = inFile.flatMap(found.position.lagDescription) {
             throw lostCommitsError("its -wal is older than its file: with that -wal \(lagDescription) without it")
         }
-        guard let endMarker else { return try requireWAL(schemaVersion: found.schemaVersion) }
+        guard let endMarker else { return try throwIfWALWasLost(schemaVersion: found.schemaVersion) }
         let endMarkerPath = ReplicaDirectory.endMarkerPath(ofLedger: path)
         guard endMarker.incarnation == found.header.identity.replica.incarnation else {
             throw lostCommitsError("it belongs to another incarnation of this replica than \(endMarkerPath)")
@@ -89,7 +91,7 @@ struct ClosedLedgerFiles: Sendable {
     /// Checks a ledger that has no `-end` file, and throws if its `-wal` is missing and may have held commits. Older releases wrote no
     /// `-end` file. For those, the `-shm` tells whether there were uncheckpointed frames
     /// (<https://www.sqlite.org/walformat.html#the_wal_index_header>).
-    private func requireWAL(schemaVersion: Int) throws(StorageError) {
+    private func throwIfWALWasLost(schemaVersion: Int) throws(StorageError) {
         guard try fileSystem.byteCount(of: walPath) == nil else { return }
         guard schemaVersion < LedgerEndMarker.firstSchemaVersion else {
             throw lostCommitsError("its -wal is missing, and so is its -end, which would say whether that had commits")
@@ -108,8 +110,8 @@ struct ClosedLedgerFiles: Sendable {
         guard wal.frameCountSinceRestart == 0 else { return linked.salts == wal.salts }
         if linked.hasDamagedSyncedCommit { return true }
         // Use the linked WAL only if it is ahead of the main file. A `sqlite3` shell may have checkpointed it and changed that file since.
-        guard let withLink = try position(of: filePages.overlaid(with: linked, at: linkPath), readsLog: true) else { return false }
-        guard let inFile = try position(of: filePages, readsLog: true) else { return true }
+        guard let withLink = try position(of: mainFilePages.overlaid(with: linked, at: linkPath), readsLog: true) else { return false }
+        guard let inFile = try position(of: mainFilePages, readsLog: true) else { return true }
         return inFile.lagDescription(comparedTo: withLink) != nil
     }
 

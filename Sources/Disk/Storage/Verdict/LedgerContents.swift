@@ -22,7 +22,7 @@ struct LedgerContents: Sendable {
     func firstGap(after slot: Slot, _ connection: borrowing Connection) throws(StorageError) -> Slot? {
         guard slot >= header.acceptor.compactedUpTo else { return slot.next }
         var expected = slot.next
-        try Self.scan(after: slot, header, connection) { (found, row) throws(StorageError) in
+        try Self.forEachLogRow(after: slot, header, connection) { (found, row) throws(StorageError) in
             guard found == expected, found <= header.acceptor.chosenUpTo, case .intact = row else { return false }
             expected = expected.next
             return true
@@ -35,13 +35,13 @@ struct LedgerContents: Sendable {
         var last = header.acceptor.chosenUpTo
         var mayHaveGaps = !mustHaveContiguousLog(header)
         let path = connection.path
-        try scan(after: last, header, connection) { (slot, row) throws(StorageError) in
+        try forEachLogRow(after: last, header, connection) { (slot, row) throws(StorageError) in
             switch row {
             case .leftoverOfCompactedSlot: break
             case .damaged(let misplaced): throw .undecidedRowDamaged(path, at: max(slot, misplaced ?? slot))
             case .intact(let slotted):
                 guard mayHaveGaps || slot == last.next else {
-                    throw .ledgerLost(path, "it has lost what it had synced: its log has slot \(slot), and lacks slot \(last.next)")
+                    throw .ledgerLostData(path, "it has lost what it had synced: its log has slot \(slot), and lacks slot \(last.next)")
                 }
                 if case .configuration = slotted.entry.content { mayHaveGaps = true }
                 last = slot
@@ -61,7 +61,7 @@ struct LedgerContents: Sendable {
     }
 
     /// Passes the rows after `slot` to `body`, until it returns false.
-    private static func scan(
+    private static func forEachLogRow(
         after slot: Slot, _ header: LedgerHeader, _ connection: borrowing Connection,
         _ body: (Slot, ScannedLogRow) throws(StorageError) -> Bool
     ) throws(StorageError) {

@@ -39,13 +39,13 @@ struct StartupPlanner {
     /// Decides how to open the ledger and the table. `ledgerDamage` is damage that the caller has found since an earlier decision.
     func decide(ledgerDamage: StorageError? = nil) throws(StorageError) -> StartupPlan {
         let source = try ClosedLedgerFiles(path: ledgerPath, fileSystem)
-        let repairedPath = ClosedLedgerFiles.repairedPath(ofLedger: ledgerPath)
-        if try fileSystem.byteCount(of: repairedPath) != nil {
-            return try makePlan(RawPages(path: repairedPath, fileSystem), .finishRepair, source)
+        let repairedCopyPath = ClosedLedgerFiles.repairedCopyPath(ofLedger: ledgerPath)
+        if try fileSystem.byteCount(of: repairedCopyPath) != nil {
+            return try makePlan(RawPages(path: repairedCopyPath, fileSystem), .finishRepair, source)
         }
-        guard try !ReplicaDirectory.hasLostLedger(directory, fileSystem) else { throw .lostLedger(ledgerPath) }
+        guard try !ReplicaDirectory.hasLostLedger(directory, fileSystem) else { throw .ledgerFileMissing(ledgerPath) }
         let damage: StorageError
-        let marked = try markedDamage()
+        let marked = try damageFromMarkerFile()
         if let known = ledgerDamage ?? marked {
             damage = known
         } else {
@@ -66,7 +66,7 @@ struct StartupPlanner {
         return try makePlan(RawPages(path: copy.path, fileSystem), .replace(by: copy, because: damage), source)
     }
 
-    private func markedDamage() throws(StorageError) -> StorageError? {
+    private func damageFromMarkerFile() throws(StorageError) -> StorageError? {
         try SuspectMarker(ofLedgerIn: directory, fileSystem).readReason().map {
             .ledgerDamaged(ledgerPath, "its replica has found damage while it ran (\($0))")
         }
@@ -78,7 +78,7 @@ struct StartupPlanner {
             try checkStructure(connection, isCutShort: pages.hasMissingPages)
             guard let contents = try LedgerContents(connection) else {
                 guard try TableFiles(directory, fileSystem).generationsOnDisk().isEmpty, source.endMarker == nil else {
-                    throw .lostLedger(ledgerPath)
+                    throw .ledgerFileMissing(ledgerPath)
                 }
                 return StartupPlan(ledger: ledger, source: source, pages: pages, contents: nil, table: .create)
             }
@@ -94,12 +94,14 @@ struct StartupPlanner {
     private func checkStructure(_ connection: borrowing Connection, isCutShort: Bool) throws(StorageError) {
         let version = try Schema.checkCompatibility(connection, .ledger, suspectsDamage: true)
         guard version > 0 else { return }
-        if try FileStructure.hasUnwritableHeader(connection) { throw .ledgerDamaged(ledgerPath, FileStructure.unwritableHeaderMessage) }
+        if try SQLiteStructureCheck.hasUnwritableHeader(connection) {
+            throw .ledgerDamaged(ledgerPath, SQLiteStructureCheck.unwritableHeaderMessage)
+        }
         let problem =
             readsAllRows || isCutShort
-            ? try FileStructure.problem(of: connection, findingsMax: 20) : try FileStructure.freelistProblem(connection)
+            ? try SQLiteStructureCheck.problem(of: connection, findingsMax: 20) : try SQLiteStructureCheck.findFreelistDamage(connection)
         if let problem { throw .ledgerDamaged(ledgerPath, problem) }
-        try FileStructure.requireExpectedPageSize(connection)
+        try SQLiteStructureCheck.requireExpectedPageSize(connection)
         // Upgrade a ledger from before the first release, since it lacks columns that the checks read.
         if version < Schema.firstReleasedVersion { try Schema.upgrade(connection, .ledger) }
     }

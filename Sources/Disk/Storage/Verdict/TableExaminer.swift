@@ -3,7 +3,7 @@ import DecreePaxos
 import DecreeSQLite
 
 /// A closed table that can be used as it is.
-struct ExaminedTable: Sendable {
+struct UsableTable: Sendable {
     let appliedUpTo: Slot
     let wal: WriteAheadLog
     let checksums: PageChecksumLoader.Origin
@@ -23,7 +23,7 @@ struct TableExaminer {
     let path: String
     private let startupPlanner: StartupPlanner
     private let wal: WriteAheadLog
-    private let filePages: RawPages
+    private let mainFilePages: RawPages
     /// The pages as SQLite would see them.
     private let pages: RawPages
     // The table's state row without and with the `-wal` applied. Each is nil if the row is damaged or missing.
@@ -36,10 +36,10 @@ struct TableExaminer {
         self.path = path
         self.startupPlanner = startupPlanner
         wal = try WriteAheadLog(path: path + "-wal", startupPlanner.environment.fileSystem)
-        filePages = try RawPages(path: path, startupPlanner.environment.fileSystem)
-        pages = try filePages.overlaid(with: wal, at: path + "-wal")
-        stateInFile = try DamagedTable.intactState(in: filePages)
-        stateWithWAL = pages.hasWALPages ? try DamagedTable.intactState(in: pages) : stateInFile
+        mainFilePages = try RawPages(path: path, startupPlanner.environment.fileSystem)
+        pages = try mainFilePages.overlaid(with: wal, at: path + "-wal")
+        stateInFile = try DamagedTable.intactStateRow(in: mainFilePages)
+        stateWithWAL = pages.hasWALPages ? try DamagedTable.intactStateRow(in: pages) : stateInFile
     }
 
     var intactStateRows: [TableState] { [stateInFile, stateWithWAL].compactMap(\.self) }
@@ -48,7 +48,7 @@ struct TableExaminer {
     var isFileAheadOfWAL: Bool { stateInFile?.appliedUpTo ?? .none > stateWithWAL?.appliedUpTo ?? .none }
 
     /// Verifies the table. Throws `damaged` if it can't be used, and `interrupted` if the progress handler aborts the check of all rows.
-    func examine(as expected: TableState) throws(StorageError) -> ExaminedTable {
+    func examine(as expected: TableState) throws(StorageError) -> UsableTable {
         if let reason = try SuspectMarker(ofTable: path, fileSystem).readReason() {
             return try checkAllRows(expected, .suspectedDamage(reason))
         }
@@ -68,7 +68,7 @@ struct TableExaminer {
             }
         }
         if let mismatch { return try checkAllRows(expected, .suspectedDamage("page \(mismatch) does not match its sum")) }
-        let table = ExaminedTable(appliedUpTo: try slot.get(), wal: wal, checksums: .stored(state))
+        let table = UsableTable(appliedUpTo: try slot.get(), wal: wal, checksums: .stored(state))
         guard startupPlanner.readsAllRows else { return table }
         _ = try checkAllRows(expected, .unchecked)
         return table
@@ -78,15 +78,15 @@ struct TableExaminer {
     /// can't show that. The file's age is judged by the page of the state row, which every batch writes.
     private func mainFileMismatch(_ history: ChecksumHistory, _ state: ChecksumHistory.RecoveredState) throws(StorageError) -> String? {
         if isFileAheadOfWAL { return "its -wal is older than its file" }
-        let statePage = RecordScan.stateTableRootPage
-        if !history.mayBeInMainFile(checksum: Self.checksum(of: try filePages.read(statePage), statePage), page: statePage) {
+        let statePage = RecordScanner.stateTableRootPage
+        if !history.mayBeInMainFile(checksum: Self.checksum(of: try mainFilePages.read(statePage), statePage), page: statePage) {
             // Accept a page that was torn by a power cut during a checkpoint, if the `-wal` still has it.
-            let isTorn = try !BTreePage(statePage, of: filePages).isWellFormed || stateInFile == nil
+            let isTorn = try !BTreePage(statePage, of: mainFilePages).isWellFormed || stateInFile == nil
             guard isTorn, wal.committedFrames.contains(where: { $0.page == statePage }) else {
                 return "its file has another age than its sums"
             }
         }
-        let beyondFile = state.pageChecksums.indices.dropFirst(filePages.pageCount)
+        let beyondFile = state.pageChecksums.indices.dropFirst(mainFilePages.pageCount)
         return beyondFile.contains { state.pageChecksums[$0] != PageChecksum.unknown && !pages.contains($0 + 1) } ? "it is cut short" : nil
     }
 
@@ -94,7 +94,7 @@ struct TableExaminer {
     private func newestChecksums(of numbers: Set<UInt32>) throws(StorageError) -> [UInt32: UInt32] {
         var found = Dictionary(wal.committedFrames.map { ($0.page, $0.checksum) }) { $1 }
         for number in numbers.sorted() where found[number] == nil {
-            found[number] = Self.checksum(of: try filePages.read(Int(number)), Int(number))
+            found[number] = Self.checksum(of: try mainFilePages.read(Int(number)), Int(number))
         }
         return found
     }
@@ -111,7 +111,7 @@ struct TableExaminer {
         }
     }
 
-    private func checkAllRows(_ expected: TableState, _ doubt: FullCheckReason) throws(StorageError) -> ExaminedTable {
+    private func checkAllRows(_ expected: TableState, _ doubt: FullCheckReason) throws(StorageError) -> UsableTable {
         var reason: String? = if case .suspectedDamage(let reason) = doubt { reason } else { nil }
         let progress = IntegrityCheckReporter(
             ofTable: path, byteCount: pages.pageCount * RawPages.pageBytes,
@@ -128,12 +128,12 @@ struct TableExaminer {
                 return .none
             }
             try state.checkMatches(expected, path: path)
-            if let problem = try TableCheck.problems(of: connection, beginning: progress.begin).first {
+            if let problem = try TableIntegrityCheck.problems(of: connection, beginning: progress.begin).first {
                 throw StorageError(.damaged, "\(path) is damaged: \(problem)")
             }
-            try FileStructure.requireExpectedPageSize(connection)
+            try SQLiteStructureCheck.requireExpectedPageSize(connection)
             return state.appliedUpTo
         }
-        return ExaminedTable(appliedUpTo: slot, wal: wal, checksums: .recomputed(doubt: reason))
+        return UsableTable(appliedUpTo: slot, wal: wal, checksums: .recomputed(doubt: reason))
     }
 }

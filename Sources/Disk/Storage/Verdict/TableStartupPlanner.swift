@@ -5,7 +5,7 @@ import DecreeSQLite
 /// How a starting replica gets a usable table: by creating, opening or rebuilding it.
 enum TableStartupPlan: Sendable {
     enum Source: Sendable {
-        case ownSnapshot(SnapshotOffer)
+        case ownSnapshot(SnapshotDescriptor)
         /// An empty table, into which the whole log is replayed from slot 1.
         case log
         /// A copy of the damaged table's intact rows. The stored hashes have proven that no row is missing.
@@ -16,7 +16,7 @@ enum TableStartupPlan: Sendable {
 
     /// Nothing was ever chosen, so the table begins empty.
     case create
-    case open(ExaminedTable)
+    case open(UsableTable)
     /// The table is missing or unusable, and is rebuilt in a new file.
     case rebuild(from: Source, because: String)
 }
@@ -47,7 +47,7 @@ struct TableStartupPlanner {
             return try rebuild(because: "\(path) is missing" + (former ?? ""), mayBeRepaired: false, log)
         }
         if let damage { return try rebuild(because: damage, mayBeRepaired: true, log) }
-        let table: ExaminedTable
+        let table: UsableTable
         do throws(StorageError) { table = try examiner.examine(as: expectedState) } catch {
             guard error.kind == .damaged else { throw error }
             return try rebuild(because: error.description, mayBeRepaired: true, log)
@@ -108,7 +108,7 @@ struct TableStartupPlanner {
 
     /// Returns the newest intact snapshot onto which the log can be replayed. Only snapshots that a quorum has confirmed count, since
     /// others may share the table's damage.
-    private func newestUsableSnapshot(_ log: borrowing Connection) throws(StorageError) -> SnapshotOffer? {
+    private func newestUsableSnapshot(_ log: borrowing Connection) throws(StorageError) -> SnapshotDescriptor? {
         let folder = ReplicaDirectory.snapshotsPath(startupPlanner.directory)
         guard try fileSystem.names(in: startupPlanner.directory).contains("snapshots") else { return nil }
         for offer in try SnapshotFolder.confirmedSnapshots(in: folder, fileSystem) where offer.slot >= max(acceptor.compactedUpTo, Slot(1))
@@ -120,7 +120,7 @@ struct TableStartupPlanner {
         return nil
     }
 
-    private func isIntact(_ offer: SnapshotOffer, at path: String) throws(StorageError) -> Bool {
+    private func isIntact(_ offer: SnapshotDescriptor, at path: String) throws(StorageError) -> Bool {
         guard try SnapshotHash.ofFile(path, byteCount: offer.byteCount, fileSystem) == offer.fileHash else { return false }
         do throws(StorageError) {
             let state = try VerifiedSnapshotMetadata(path: path, vfs: startupPlanner.environment.vfs).tableState

@@ -32,13 +32,13 @@ package struct ACLUserChanges: Codable, Hashable, Sendable {
     /// Whether `ACL SETUSER` has given the user `default` other passwords than it has in the configuration files.
     package func overridesDefaultLogin(of files: Users) -> Bool {
         guard let changed = definition(of: "default", files), let filed = files["default"]?.definition else { return false }
-        return !changed.hasPasswords(of: filed)
+        return !changed.hasSamePasswords(of: filed)
     }
 
     /// Returns a copy that records how the configuration files of `node` define each changed user, or nil if that is recorded already. Once
     /// all `nodes` have the same new line for a user, that line is stored in `bases`. Without this, deleting the line from the files later
     /// would not delete the user and its passwords.
-    package func updatingBases(from files: Users, at node: String, of nodes: [String]) -> ACLUserChanges? {
+    package func recordingFileDefinitions(from files: Users, at node: String, of nodes: [String]) -> ACLUserChanges? {
         guard !files.hasNoConfiguredUsers else { return nil }
         var next = self
         for name in lines.filter({ !$0.value.isEmpty }).keys {
@@ -82,7 +82,7 @@ package struct ACLUserChanges: Codable, Hashable, Sendable {
 
     /// Records the effect of `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD`, and returns the reply for the client. `files` are the users of the
     /// configuration files.
-    package mutating func apply(_ request: UsersRequest, usersFromFiles files: Users) throws(RequestError) -> Reply {
+    package mutating func apply(_ request: ACLUserChangeRequest, usersFromFiles files: Users) throws(RequestError) -> Reply {
         let users = applied(to: files)
         var reply: Reply = .ok
         switch request {

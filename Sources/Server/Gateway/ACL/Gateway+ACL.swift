@@ -13,10 +13,10 @@ extension Gateway {
     /// have been waiting for the users to load (`holdCommandsUntilUsersLoad`) resume.
     package func setUsers(_ users: Users, releasesHeldCommands endsWait: Bool = true) {
         let log = NIOLoopBound<(ACLDenial, String) -> Void>(
-            { [weak self] in self?.recordDenial($0.aclLogFields.reason, $0.aclLogFields.object, nil, user: $1, in: .script) },
+            { [weak self] in self?.recordACLDenial($0.aclLogFields.reason, $0.aclLogFields.object, nil, user: $1, in: .script) },
             eventLoop: eventLoop)
         scripts.engine?.setACLUsers(users, of: shared) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
-        onEveryLoop { $0.reauthorizeClients(users) }
+        onEveryLoop { $0.recheckClientACLs(users) }
         guard endsWait, shared.options.withLock({ exchange(&$0.awaitsACLUsersFromCluster, with: false) }) else { return }
         sharedStateChanged()
     }
@@ -39,7 +39,7 @@ extension Gateway {
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) { [weak self] in self?.expireCommandsAwaitingUsers() }
     }
 
-    private func reauthorizeClients(_ users: Users) {
+    private func recheckClientACLs(_ users: Users) {
         self.users = users
         for handler in connections {
             guard let client = handler.client else { continue }
@@ -69,7 +69,7 @@ extension Gateway {
     {
         if let user = users[name], user.acceptsPassword(password) { return user }
         if let reason = users.lockOutReason { throw RequestError("NOAUTH \(reason)") }
-        recordDenial(.authentication, command, client, user: String(name.prefix(128)), in: .topLevel)
+        recordACLDenial(.authentication, command, client, user: String(name.prefix(128)), in: .topLevel)
         throw RequestError("WRONGPASS invalid username-password pair or user is disabled.")
     }
 
@@ -86,7 +86,7 @@ extension Gateway {
     /// `CLIENT TRACKING`.
     private func aclAllowsPushes(_ client: ClientState) -> Bool {
         var requests: [[[UInt8]]] = []
-        for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.commandNames.subscribed.utf8), $0] } }
+        for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.subscribeCommandNames.subscribed.utf8), $0] } }
         if shared.clients.withLock({ $0.monitorClientIDs.contains(client.id) }) { requests.append([Array("monitor".utf8)]) }
         if client.tracking != nil { requests.append(["client", "tracking", "on"].map { Array($0.utf8) }) }
         return requests.allSatisfy { checkACLAndLogDenial(of: CopiedArguments($0), from: client, in: .topLevel) == nil }
@@ -105,7 +105,7 @@ extension Gateway {
         }
         guard let denial = user.denial(of: command, arguments, in: database ?? client.databaseForNextRequest) else { return nil }
         let (reason, object) = denial.aclLogFields
-        recordDenial(reason, object, client, in: context)
+        recordACLDenial(reason, object, client, in: context)
         return denial.error(for: user.name)
     }
 
@@ -130,7 +130,7 @@ extension Gateway {
                 let refusal = checkACLAndLogDenial(
                     of: request.originalArguments, from: client, in: .transaction, database: request.database)
             else { continue }
-            client.unwatch()
+            client.clearWatchedKeys()
             return RequestError("EXECABORT Transaction discarded because of: \(refusal.text)")
         }
         return nil
@@ -138,7 +138,7 @@ extension Gateway {
 
     /// Counts an ACL denial for `INFO`, and adds it to `ACL LOG`. `client` is nil for a command inside a script, because the script engine
     /// does not know the calling client.
-    func recordDenial(
+    func recordACLDenial(
         _ reason: ACLLog.DenialReason, _ object: String, _ client: ClientState?, user: String? = nil, in context: ACLLog.CommandContext
     ) {
         switch reason {

@@ -9,7 +9,7 @@ extension UserDefinition {
             merged.rootSelector = filed.rootSelector
             merged.additionalSelectors = filed.additionalSelectors
         }
-        if hasPasswords(of: base) {
+        if hasSamePasswords(of: base) {
             merged.acceptsAnyPassword = filed.acceptsAnyPassword
             merged.passwordHashes = filed.passwordHashes
         } else {
@@ -18,7 +18,7 @@ extension UserDefinition {
         return merged
     }
 
-    func hasPasswords(of other: UserDefinition) -> Bool {
+    func hasSamePasswords(of other: UserDefinition) -> Bool {
         acceptsAnyPassword == other.acceptsAnyPassword && Set(passwordHashes) == Set(other.passwordHashes)
     }
 

@@ -16,7 +16,7 @@ package struct Users: Sendable {
         hasNoConfiguredUsers: true)
 
     /// Returns a set of users with which no client can log in. Clients get `reason` in their error.
-    package static func lockedOut(because reason: String) -> Users {
+    package static func rejectingAllLogins(because reason: String) -> Users {
         var users = Users(["default": User(UserDefinition(name: "default"))], hasNoConfiguredUsers: false)
         users.lockOutReason = reason
         return users
@@ -95,7 +95,7 @@ package struct Users: Sendable {
 
     /// Whether ACLs can deny anything. False only if the sole user is `default` with all rights and no password, as when no users are
     /// defined.
-    package var restrictsAnybody: Bool { byName.count > 1 || !allowsAnonymousFullAccess }
+    package var hasAnyAccessRestriction: Bool { byName.count > 1 || !allowsAnonymousFullAccess }
 
     /// The user of a client that has not authenticated. Nil if authentication is required.
     var unauthenticatedClientUser: User? { byName["default"].flatMap { $0.isEnabled && $0.acceptsAnyPassword ? $0 : nil } }

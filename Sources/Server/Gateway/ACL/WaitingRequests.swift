@@ -26,12 +26,12 @@ struct WaitingRequests {
     }
 
     /// Records that the most recently parsed request now blocks the client as `command`, and keeps its arguments for later ACL checks.
-    mutating func beginBlocking(_ command: BlockedCommand) {
+    mutating func setBlockedCommand(_ command: BlockedCommand) {
         blockedCommand = command
         blockedCommandArguments = lastParsedArguments
     }
 
-    mutating func endBlocking() {
+    mutating func clearBlockedCommand() {
         blockedCommand = nil
         blockedCommandArguments = nil
     }

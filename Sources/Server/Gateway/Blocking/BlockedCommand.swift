@@ -12,7 +12,7 @@ struct BlockingRequest {
     /// The non-blocking form of the command, such as `LPOP` for `BLPOP`.
     let nonBlockingCommand: Command
     let replyForm: ReplyForm
-    let waitCondition: Blocking
+    let blockingCondition: Blocking
 
     /// Formats the reply like `replyForm`, except that "no element" becomes a null array, which is Redis's reply after a timeout.
     var replyFormAfterWaiting: ReplyForm {
@@ -54,7 +54,7 @@ final class BlockedCommand {
         }
 
         var isCommandInFlight: Bool { self == .commandInFlight || self == .commandInFlightAfterDisconnect }
-        var needsReply: Bool { isWaiting || self == .commandInFlight }
+        var clientAwaitsReply: Bool { isWaiting || self == .commandInFlight }
     }
 
     fileprivate static let noElementOutcome: Outcome = .items([])
@@ -70,7 +70,7 @@ final class BlockedCommand {
     private var connection: ConnectionID = .nodeInternal
     private var nonBlockingCommand: Command
     private var leaderWaitRequest: AwaitElements
-    private var timer: Scheduled<Void>?
+    private var timeoutTimer: Scheduled<Void>?
     private var state: State = .waitingForElement
     /// Whether the leader has this client in its queue of blocked clients, or may have reserved an element for it. This can't be derived
     /// from `state`: after `gracePeriodAfterTimeout`, the non-blocking command is sent while the client is still queued.
@@ -79,7 +79,7 @@ final class BlockedCommand {
     private var hasTimedOut: Bool = false
     /// The error that `abortWait` was given, for example after a change of the ACLs. If the non-blocking command is already in flight, the
     /// client gets this error only if that command finds no element.
-    private var abortError: RequestError?
+    private var waitAbortError: RequestError?
     /// Sends the `CLIENT TRACKING` invalidation that `tryDeferInvalidation` has postponed until after this command's reply.
     private var sendDeferredInvalidation: (() -> Void)?
 
@@ -92,9 +92,9 @@ final class BlockedCommand {
         self.gateway = gateway
         self.completion = completion
         nonBlockingCommand = request.nonBlockingCommand
-        timeoutMilliseconds = request.waitCondition.timeoutMilliseconds
+        timeoutMilliseconds = request.blockingCondition.timeoutMilliseconds
         leaderWaitRequest = AwaitElements(
-            request.waitCondition, arrival: gateway.uniqueBlockingTimestamp(notBefore: Int64(clamping: gateway.wallClockMicroseconds()))
+            request.blockingCondition, arrival: gateway.uniqueBlockingTimestamp(notBefore: Int64(clamping: gateway.wallClockMicroseconds()))
         )
     }
 
@@ -103,7 +103,7 @@ final class BlockedCommand {
         // Start the timer, unless the timeout is 0, which means "wait for ever". A timeout too long for the event loop's timers is treated
         // like 0.
         if timeoutMilliseconds > 0, timeoutMilliseconds < Int64.max / 4_000_000 {
-            timer = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
+            timeoutTimer = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
                 hasTimedOut = true
                 if state == .waitingForElement { checkForElementAfterTimeout() }
             }
@@ -139,10 +139,10 @@ final class BlockedCommand {
     }
 
     private func waitAtLeader() {
-        guard state.needsReply else { return }
+        guard state.clientAwaitsReply else { return }
         isQueuedAtLeader = true
         gateway.service.execute(.command(.query(.read(leaderWaitRequest)))) { [self] reply in
-            guard state.needsReply else { return }
+            guard state.clientAwaitsReply else { return }
             isQueuedAtLeader = false
             guard state.isWaiting else { return }
             switch reply {
@@ -163,7 +163,7 @@ final class BlockedCommand {
     /// request inside a transaction never blocks: the leader immediately returns the number of elements at each key.
     private func checkForElementAfterTimeout() {
         invariant(hasTimedOut, "only a timeout leads to the last check")
-        guard state.needsReply else { return }
+        guard state.clientAwaitsReply else { return }
         var waited = leaderWaitRequest
         waited.hasWaited = true
         let question = Transaction(conditions: [], commands: [.query(.read(waited)), .query(.read(leaderWaitRequest))])
@@ -175,7 +175,9 @@ final class BlockedCommand {
             guard counts.contains(where: { $0 != 0 }) else {
                 return endTimedOutWait(wrongTypeKeys: zip(keys, firstCounts).filter { $1 == nil }.map(\.0))
             }
-            timer = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.gracePeriodAfterTimeout) { [self] in sendNonBlockingCommand() }
+            timeoutTimer = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.gracePeriodAfterTimeout) { [self] in
+                sendNonBlockingCommand()
+            }
         }
     }
 
@@ -205,7 +207,7 @@ final class BlockedCommand {
                 if leaderWaitRequest.consumesElement, leaderWaitRequest.keys.count > 1 || hasFailed { isQueuedAtLeader = true }
                 return end(with: reply)
             }
-            if let abortError { return end(with: .failure(abortError)) }
+            if let waitAbortError { return end(with: .failure(waitAbortError)) }
             if hasTimedOut { end(with: .outcome(Self.noElementOutcome)) } else { waitAtLeader() }
         }
     }
@@ -213,7 +215,7 @@ final class BlockedCommand {
     private func end(with reply: ServiceReply) { end(with: .success(reply)) }
 
     private func end(with result: Result<ServiceReply, RequestError>) {
-        guard state.needsReply else { return }
+        guard state.clientAwaitsReply else { return }
         invariant(state.isWaiting, "a client is not answered while its command may take an element")
         state = .ended
         cancelTimerAndLeaderWait()
@@ -221,7 +223,7 @@ final class BlockedCommand {
     }
 
     private func cancelTimerAndLeaderWait() {
-        timer?.cancel()
+        timeoutTimer?.cancel()
         guard isQueuedAtLeader else { return }
         isQueuedAtLeader = false
         gateway.service.execute(.command(.query(.read(StopAwaiting(keys: leaderWaitRequest.keys, arrival: leaderWaitRequest.arrival))))) {
@@ -250,7 +252,7 @@ final class BlockedCommand {
     /// Ends the wait with an error. If the non-blocking command is already in flight and pops an element, the client gets that element
     /// instead, since the command was permitted when it was sent.
     func abortWait(_ error: RequestError) {
-        abortError = error
+        waitAbortError = error
         if state.isWaiting { end(with: .failure(error)) }
     }
 
@@ -262,7 +264,7 @@ final class BlockedCommand {
 
     /// Pushes back the element that the command has popped for a client that has disconnected.
     private func putBackPoppedElement(_ reply: ServiceReply) {
-        guard case .outcome(let outcome) = reply, let push = nonBlockingCommand.write?.operation.undoing(outcome) else { return }
+        guard case .outcome(let outcome) = reply, let push = nonBlockingCommand.write?.operation.compensatingWrite(outcome) else { return }
         sendPutBackCommand(.mutation(.write(push)), attemptsLeft: Self.putBackAttemptsMax)
     }
 

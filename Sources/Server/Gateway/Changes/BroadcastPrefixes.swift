@@ -35,10 +35,10 @@ struct BroadcastPrefixes: Hashable {
     func matches(_ key: Key) -> Bool { index(ofPrefixOf: key) != nil }
 
     /// Returns the keys that match a prefix, grouped by that prefix.
-    func groups(of keys: [Key]) -> [[Key]] {
-        var groups: [Int: [Key]] = [:]
-        for key in keys { if let index = index(ofPrefixOf: key) { groups[index, default: []].append(key) } }
-        return groups.sorted { $0.key < $1.key }.map(\.value)
+    func keysGroupedByPrefix(of keys: [Key]) -> [[Key]] {
+        var keysGroupedByPrefix: [Int: [Key]] = [:]
+        for key in keys { if let index = index(ofPrefixOf: key) { keysGroupedByPrefix[index, default: []].append(key) } }
+        return keysGroupedByPrefix.sorted { $0.key < $1.key }.map(\.value)
     }
 
     private func index(ofPrefixOf key: Key) -> Int? {

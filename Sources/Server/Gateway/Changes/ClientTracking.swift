@@ -20,10 +20,10 @@ struct ClientTracking {
         /// The id of the client that gets the invalidations instead of this one (`REDIRECT`).
         var redirectClientID: UInt64?
         /// Whether the next command's keys are cached, as chosen by `CLIENT CACHING`. Nil if the client has made no choice.
-        var cachingChoice: Bool?
-        /// Whether a command has begun since `cachingChoice` was set. If so, the next command resets the choice, because `CLIENT CACHING`
+        var cachesNextCommandKeys: Bool?
+        /// Whether a command has begun since `cachesNextCommandKeys` was set. If so, the next command resets the choice, because `CLIENT CACHING`
         /// applies to one command only.
-        var isCachingChoiceConsumed: Bool = false
+        var resetsCachingOnNextCommand: Bool = false
         /// Whether the client wants no invalidations for its own writes (`NOLOOP`).
         var ignoresOwnWrites: Bool = false
         /// A random number that is logged with each of the client's scripts, so that `NOLOOP` can tell which key changes this client made.
@@ -35,8 +35,8 @@ struct ClientTracking {
         /// Called when a command or transaction begins. Resets a `CLIENT CACHING YES|NO` that applied to the previous one, even if that one
         /// read no key.
         mutating func expireCachingChoice() {
-            if isCachingChoiceConsumed { cachingChoice = nil }
-            isCachingChoiceConsumed = true
+            if resetsCachingOnNextCommand { cachesNextCommandKeys = nil }
+            resetsCachingOnNextCommand = true
         }
     }
 
@@ -48,13 +48,13 @@ struct ClientTracking {
     private var keyRestrictedUsersByClient: [UInt64: User] = [:]
 
     var noLoopWrites = PendingNoLoopWrites()
-    var recentChanges = RecentKeyChanges()
+    var recentKeyChanges = RecentKeyChanges()
     /// The ids of the `NOLOOP` clients, by the random token that their scripts carry.
     private(set) var noLoopClientsByScriptToken: [UInt64: UInt64] = [:]
 
     var keyCount: Int { trackedKeys.clientsByKey.count }
     var clientKeyPairCount: Int { trackedKeys.clientKeyPairCount }
-    var prefixCount: Int { Set(broadcastPrefixesByClient.values.lazy.flatMap(\.all)).count }
+    var broadcastPrefixCount: Int { Set(broadcastPrefixesByClient.values.lazy.flatMap(\.all)).count }
 
     /// Sets a client's tracking options. A nil `mode` ends its tracking.
     mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {
@@ -64,26 +64,26 @@ struct ClientTracking {
         if mode == nil { trackedKeys.remove(client) }
         if modesByClient.isEmpty {
             noLoopWrites = PendingNoLoopWrites()
-            recentChanges.stopRecording()
+            recentKeyChanges.stopRecording()
         }
         keyRestrictedUsersByClient[client] = mode != nil && user?.mayAccessAllKeys == false ? user : nil
         broadcastPrefixesByClient[client] = if case .broadcast(let prefixes)? = mode?.kind { prefixes } else { nil }
     }
 
     /// Tracks keys that a client is about to read. Tracking begins before the read is sent, so that no change is missed.
-    mutating func trackRead(_ client: UInt64, _ keys: [[UInt8]]) {
+    mutating func trackKeysToRead(_ client: UInt64, _ keys: [[UInt8]]) {
         for key in keys { trackedKeys.add(client, to: key) }
     }
 
     /// Starts tracking the keys that a script has read. Keys that may have changed since the script was sent are not tracked, but returned
-    /// for the caller to invalidate. `mark` is the value that the change counter of `recentChanges` had when the script was sent.
+    /// for the caller to invalidate. `mark` is the value that the change counter of `recentKeyChanges` had when the script was sent.
     mutating func trackScriptKeysAndListChanged(_ client: UInt64, _ keys: [Key], since mark: UInt64) -> [Key] {
         var changed: [Key] = []
         for key in keys {
-            if recentChanges.mayHaveChanged(key, since: mark, for: client) {
+            if recentKeyChanges.mayHaveChanged(key, since: mark, for: client) {
                 changed.append(key)
             } else if broadcastPrefixesByClient[client] == nil {
-                trackRead(client, [key])
+                trackKeysToRead(client, [key])
             }
         }
         guard let prefixes = broadcastPrefixesByClient[client] else { return changed }
@@ -118,7 +118,7 @@ struct ClientTracking {
         var invalidations = read.map { (client: $0.key, keys: $0.value) }
         // Clients in broadcast mode get one invalidation message for each matching prefix, as in Redis.
         for (client, prefixes) in broadcastPrefixesByClient where client != writer {
-            invalidations += prefixes.groups(of: keys).map { (client, $0) }
+            invalidations += prefixes.keysGroupedByPrefix(of: keys).map { (client, $0) }
         }
         guard !keyRestrictedUsersByClient.isEmpty else { return invalidations }
         return invalidations.compactMap { client, keys -> (client: UInt64, keys: [[UInt8]])? in
@@ -131,6 +131,6 @@ struct ClientTracking {
     mutating func stopTrackingAllKeys() {
         trackedKeys = TrackedKeyIndex()
         noLoopWrites = PendingNoLoopWrites()
-        recentChanges.clear()
+        recentKeyChanges.clear()
     }
 }

@@ -13,7 +13,7 @@ extension Gateway {
     /// loops.
     package func keysChanged(_ changes: KeyChanges?) {
         guard let changes else { return invalidateAllClientCaches() }
-        if !options.keyspaceEvents.isOff {
+        if !options.keyspaceEvents.publishesNoEvents {
             for change in changes.changes {
                 for publication in options.keyspaceEvents.publications(change) { _ = deliverLocallyAndCountReceivers(publication) }
             }
@@ -24,7 +24,7 @@ extension Gateway {
             let writer: UInt64? =
                 clients.tracking.noLoopWrites.takeWriterID(of: changes) ?? Self.noLoopClientID(whoseScriptMade: changes, clients.tracking)
             let keys = changes.changes.map(\.key)
-            clients.tracking.recentChanges.add(keys, by: writer)
+            clients.tracking.recentKeyChanges.add(keys, by: writer)
             clients.invalidate(keys, changedBy: writer)
         }
     }
@@ -103,13 +103,13 @@ extension Gateway {
         let isWanted: Bool =
             switch mode.kind {
             case .everyKeyRead: true
-            case .optIn: mode.cachingChoice == true
-            case .optOut: mode.cachingChoice != false
+            case .optIn: mode.cachesNextCommandKeys == true
+            case .optOut: mode.cachesNextCommandKeys != false
             // Broadcast mode also tracks the keys of a read, but only until the read's reply. If an invalidation of those keys reaches the
             // client before the reply, it is then repeated after the reply.
             case .broadcast(let prefixes): keys?.contains(where: prefixes.matches) ?? true
             }
-        mode.cachingChoice = nil
+        mode.cachesNextCommandKeys = nil
         client.tracking = mode
         return isWanted
     }
@@ -117,7 +117,7 @@ extension Gateway {
     /// Called before a script is sent. Returns the node's current count of key changes, from which `trackScriptKeysAndListChanged` later
     /// tells which keys changed while the script ran. Returns nil if the client will not cache what the script reads.
     func beginScriptTracking(_ client: ClientState) -> UInt64? {
-        takeShouldTrackKeys(nil, client) ? shared.clients.withLock { $0.tracking.recentChanges.startRecordingAndGetCounter() } : nil
+        takeShouldTrackKeys(nil, client) ? shared.clients.withLock { $0.tracking.recentKeyChanges.startRecordingAndGetCounter() } : nil
     }
 
     /// Starts `CLIENT TRACKING` for the keys that a script has read. Returns those that may have changed since the script was sent, which
@@ -135,7 +135,7 @@ extension Gateway {
     func trackKeysIfClientCaches(_ keys: [[UInt8]], _ client: ClientState) -> Bool {
         guard takeShouldTrackKeys(keys, client) else { return false }
         withClientDirectory { clients in
-            clients.tracking.trackRead(client.id, keys)
+            clients.tracking.trackKeysToRead(client.id, keys)
             clients.evictTrackedKeys(beyondLimit: options.trackedKeysMax)
         }
         return true

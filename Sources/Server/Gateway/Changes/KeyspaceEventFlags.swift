@@ -24,7 +24,7 @@ struct KeyspaceEventFlags: Hashable {
         return (hasAll ? "A" : Self.letters.filter(letters.contains)) + Self.lettersNotImpliedByA.filter(letters.contains)
     }
 
-    var isOff: Bool { letters.isDisjoint(with: "KE") || letters.isDisjoint(with: Self.letters + "n") }
+    var publishesNoEvents: Bool { letters.isDisjoint(with: "KE") || letters.isDisjoint(with: Self.letters + "n") }
 
     /// Returns the keyspace and keyevent messages to publish for a change.
     func publications(_ change: KeyChange) -> [Publication] {

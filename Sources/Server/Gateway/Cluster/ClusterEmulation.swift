@@ -56,7 +56,7 @@ struct ClusterEmulation {
         else {
             return .replyAndClose(.error("CLUSTERDOWN this node reaches no majority, or not all shards: nothing has happened"))
         }
-        return .replyAndClose(map.movedError(key))
+        return .replyAndClose(map.movedRedirectError(key))
     }
 
     /// Returns a `MOVED` error for a write on a `READONLY` connection, or nil if the write may run here. Such a write shows that the
@@ -65,7 +65,7 @@ struct ClusterEmulation {
     func redirectWriteOnReadonlyConnection(_ command: CommandSpecification, _ arguments: Arguments) -> Action? {
         guard let map = slotMap, map.topology.hasAssignedPrimary, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
         if isClientAssignedToThisNode { client.readsFromLocalReplica = false }
-        return .reply(map.movedError(key))
+        return .reply(map.movedRedirectError(key))
     }
 
     /// Runs `body` once all nodes have had time to agree on this client's primary. If that primary is unreachable, it first waits for the
@@ -80,7 +80,7 @@ struct ClusterEmulation {
 
     private var slotMap: SlotMap? {
         gateway.sentinelEmulation.currentTopology(for: client).map {
-            SlotMap(topology: $0, clientPortOffersTLS: gateway.shared.offersTLS.load(ordering: .relaxed))
+            SlotMap(topology: $0, clientPortOffersTLS: gateway.shared.clientPortSupportsTLS.load(ordering: .relaxed))
         }
     }
 }

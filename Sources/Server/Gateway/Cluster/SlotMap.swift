@@ -8,14 +8,14 @@ import DecreeSharding
 /// The other nodes are listed as replicas. Libraries replace their seed addresses with the listed ones, and would otherwise have no node to
 /// ask when the primary dies.
 struct SlotMap {
-    private typealias Member = ClientTopology.Member
+    private typealias Member = EmulatedTopology.Member
 
-    let topology: ClientTopology
+    let topology: EmulatedTopology
     let clientPortOffersTLS: Bool
 
     private static let fullSlotRange: [Reply] = [.integer(0), .integer(Int64(HashSlot.count - 1))]
 
-    var emulatedShardID: String { String(decoding: SHA1.hexadecimal(Array(topology.clusterName.utf8)), as: UTF8.self) }
+    var emulatedShardID: String { String(decoding: SHA1.hexDigest(Array(topology.clusterName.utf8)), as: UTF8.self) }
 
     var clusterSlotsReply: Reply {
         let nodes: [Reply] = members.filter(isReportedOnline).map { member -> Reply in
@@ -60,7 +60,7 @@ struct SlotMap {
     }
 
     /// Returns the `MOVED` error that redirects a command on this key to the client's primary.
-    func movedError(_ key: [UInt8]) -> Reply { .error("MOVED \(HashSlot.of(key)) \(endpoint(of: topology.primary))") }
+    func movedRedirectError(_ key: [UInt8]) -> Reply { .error("MOVED \(HashSlot.of(key)) \(endpoint(of: topology.primary))") }
 
     private var members: [Member] { [topology.primary] + topology.replicas }
     private var reportedConfigEpoch: Int { Int(topology.primaryAssignmentEpoch) + 1 }

@@ -33,7 +33,7 @@ enum ACLCommands {
         },
         // Syntax: `ACL DRYRUN user command argument …`.
         CommandSpecification(
-            "acl|dryrun", arity: -4, .administrative, .server, since: "7.0.0", "Says whether a user may do something, without doing it."
+            "acl|dryrun", arity: -4, .adminCommandFlags, .server, since: "7.0.0", "Says whether a user may do something, without doing it."
         ) { arguments, client, gateway in
             guard let user = gateway.users[arguments.text(2)] else { throw RequestError("ERR User '\(arguments.prefix(2))' not found") }
             let request = arguments.dropFirst(3)
@@ -55,26 +55,26 @@ enum ACLCommands {
             return .reply(.text((0..<(bitCount + 3) / 4).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()))
         },
         CommandSpecification(
-            "acl|getuser", arity: 3, .administrative, .server, since: "6.0.0", "Describes one user."
+            "acl|getuser", arity: 3, .adminCommandFlags, .server, since: "6.0.0", "Describes one user."
         ) { arguments, _, gateway in .reply(gateway.users[arguments.text(2)].map(aclGetUserReply) ?? .null) },
-        .helpSubcommand("acl", .server, since: "6.0.0"),
+        .makeHelpSubcommand("acl", .server, since: "6.0.0"),
         CommandSpecification(
-            "acl|list", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users with their rules."
+            "acl|list", arity: 2, .adminCommandFlags, .server, since: "6.0.0", "Lists the users with their rules."
         ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.aclLine) })) },
         CommandSpecification(
-            "acl|log", arity: -2, .administrative, .server, since: "6.0.0", "Lists what this node has refused lately.",
+            "acl|log", arity: -2, .adminCommandFlags, .server, since: "6.0.0", "Lists what this node has refused lately.",
             handler: handleACLLog),
         userChangeCommand("acl|load", arity: 2, "Takes back what SETUSER and DELUSER have done, so that the files hold.") { _ in
             .reloadFromFiles
         },
         CommandSpecification(
-            "acl|save", arity: 2, .administrative, .server, since: "6.0.0", "Answers OK: changes of users are durable at once."
+            "acl|save", arity: 2, .adminCommandFlags, .server, since: "6.0.0", "Answers OK: changes of users are durable at once."
         ) { _, _, _ in .reply(.ok) },
         userChangeCommand("acl|setuser", arity: -3, "Creates or changes a user on all nodes.") { arguments in
             .set(name: try utf8Argument(arguments, 2), rules: try (3..<arguments.count).map { try ruleWithHashedPassword(arguments, $0) })
         },
         CommandSpecification(
-            "acl|users", arity: 2, .administrative, .server, since: "6.0.0", "Lists the users' names."
+            "acl|users", arity: 2, .adminCommandFlags, .server, since: "6.0.0", "Lists the users' names."
         ) { _, _, gateway in .reply(.array(gateway.users.all.map { .text($0.name) })) },
         CommandSpecification(
             "acl|whoami", arity: 2, .noscriptLoadingStale, .server, since: "6.0.0", "Returns the connection's user."
@@ -84,11 +84,11 @@ enum ACLCommands {
     /// Defines an `ACL` subcommand that changes the users. The client's next request waits for the reply, since it may be an `AUTH` that
     /// depends on the change.
     private static func userChangeCommand(
-        _ name: String, arity: Int, _ summary: String, request: @escaping @Sendable (Arguments) throws -> UsersRequest
+        _ name: String, arity: Int, _ summary: String, request: @escaping @Sendable (Arguments) throws -> ACLUserChangeRequest
     )
         -> CommandSpecification
     {
-        CommandSpecification(name, arity: arity, .administrative, .server, since: "6.0.0", summary) { arguments, _, gateway in
+        CommandSpecification(name, arity: arity, .adminCommandFlags, .server, since: "6.0.0", summary) { arguments, _, gateway in
             guard (0..<arguments.count).reduce(0, { $0 + arguments[$1].count + 1 }) <= 64 << 10 else {
                 throw RequestError("ERR a change of users may have 65536 bytes: split it")
             }

@@ -4,18 +4,18 @@ import DecreeRESP
 import NIOCore
 
 enum ClientCommands {
-    static let parentCommand = CommandSpecification(
+    static let containerCommand = CommandSpecification(
         container: "client", .connection, since: "2.4.0", "A container for client connection commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [
-        TrackingCommands.cachingCommand,
+        TrackingCommands.clientCachingSubcommand,
         CommandSpecification(
             "client|getname", arity: 2, .noscriptLoadingStale, .connection, since: "2.6.9", "Returns the name of the connection."
         ) { _, client, _ in .reply(client.name.isEmpty ? .null : .text(client.name)) },
         TrackingCommands.getRedirectCommand,
-        .helpSubcommand("client", .connection, categories: [.connection]),
+        .makeHelpSubcommand("client", .connection, categories: [.connection]),
         CommandSpecification(
-            "client|kill", arity: -3, .administrative, .connection, since: "2.4.0", complexity: "O(N)",
+            "client|kill", arity: -3, .adminCommandFlags, .connection, since: "2.4.0", complexity: "O(N)",
             "Closes connections of this node: one by its address, or all that match.", handler: killClients),
         CommandSpecification(
             "client|id", arity: 2, .noscriptLoadingStale, .connection, since: "5.0.0", "Returns the identifier of the connection."
@@ -25,17 +25,17 @@ enum ClientCommands {
             "Returns information about the connection."
         ) { _, client, gateway in .reply(.verbatim(client.clientListLine(at: gateway.eventLoop.now) + "\n")) },
         CommandSpecification(
-            "client|list", arity: -2, .administrative, .connection, tips: [.anyOutput], since: "2.4.0", complexity: "O(N)",
+            "client|list", arity: -2, .adminCommandFlags, .connection, tips: [.anyOutput], since: "2.4.0", complexity: "O(N)",
             "Lists the open connections of this node, or those of a TYPE, or with an ID.", handler: listClients),
         CommandSpecification(
-            "client|no-evict", arity: 3, .administrative, .connection, since: "7.0.0", "Accepted; nothing is evicted.",
+            "client|no-evict", arity: 3, .adminCommandFlags, .connection, since: "7.0.0", "Accepted; nothing is evicted.",
             handler: validateOnOffAndIgnore),
         CommandSpecification(
             "client|no-touch", arity: 3, .noscriptLoadingStale, .connection, since: "7.2.0", "Accepted; reads touch nothing.",
             handler: validateOnOffAndIgnore),
         // Syntax: `CLIENT PAUSE milliseconds [WRITE | ALL]`.
         CommandSpecification(
-            "client|pause", arity: -3, .administrative, .connection, since: "2.9.50",
+            "client|pause", arity: -3, .adminCommandFlags, .connection, since: "2.9.50",
             "Lets the commands of this node's clients wait: all, or only those that may WRITE."
         ) { arguments, _, gateway in
             guard arguments.count <= 4 else { throw RequestError.syntax }
@@ -67,11 +67,11 @@ enum ClientCommands {
             }
             return .reply(.ok)
         },
-        TrackingCommands.trackingCommand,
+        TrackingCommands.clientTrackingSubcommand,
         TrackingCommands.trackingInfoCommand,
         // Syntax: `CLIENT UNBLOCK id [TIMEOUT | ERROR]`.
         CommandSpecification(
-            "client|unblock", arity: -3, .administrative, .connection, since: "5.0.0", complexity: "O(log(N))",
+            "client|unblock", arity: -3, .adminCommandFlags, .connection, since: "5.0.0", complexity: "O(log(N))",
             "Ends the waiting of a client's command."
         ) { arguments, _, gateway in
             guard arguments.count == 3 || arguments.count == 4 && (arguments.isWord(3, "TIMEOUT") || arguments.isWord(3, "ERROR")) else {
@@ -89,7 +89,7 @@ enum ClientCommands {
             }
         },
         CommandSpecification(
-            "client|unpause", arity: 2, .administrative, .connection, since: "6.2.0", complexity: "O(N)", "Ends a pause."
+            "client|unpause", arity: 2, .adminCommandFlags, .connection, since: "6.2.0", complexity: "O(N)", "Ends a pause."
         ) { _, _, gateway in
             gateway.endClientPause()
             return .reply(.ok)

@@ -18,7 +18,7 @@ enum ClusterCommands {
     private static let clusterDisabledError: String = "ERR This instance has cluster support disabled"
 
     private static let supportedSubcommands: [CommandSpecification] = [
-        .helpSubcommand("cluster", .cluster),
+        .makeHelpSubcommand("cluster", .cluster),
         subcommand("info", "Says whether this node serves, and how many nodes there are.") { cluster, _ in
             .reply(cluster.replyFromCurrentSlotMap { .verbatim($0.clusterInfoText) })
         },
@@ -33,34 +33,34 @@ enum ClusterCommands {
             .reply(cluster.replyFromCurrentSlotMap { .text($0.emulatedShardID) })
         },
         subcommand("nodes", "Describes all nodes.") { cluster, _ in cluster.replyAfterAssigningPrimary { .verbatim($0.clusterNodesText) } },
-        replicasSubcommand("replicas", since: "5.0.0"),
+        makeReplicasSubcommand("replicas", since: "5.0.0"),
         subcommand("shards", since: "7.0.0", "Describes one shard with all slots and nodes.") { cluster, _ in
             cluster.replyAfterAssigningPrimary(\.clusterShardsReply)
         },
-        replicasSubcommand("slaves", since: "3.0.0"),
+        makeReplicasSubcommand("slaves", since: "3.0.0"),
         subcommand("slots", "Names a primary for all slots, and the other nodes that serve.") { cluster, _ in
             cluster.replyAfterAssigningPrimary(\.clusterSlotsReply)
         },
     ]
 
     private static let unsupportedSubcommands: [CommandSpecification] = [
-        unsupportedSubcommand("addslots", arity: -3),
-        unsupportedSubcommand("addslotsrange", arity: -4, since: "7.0.0"),
-        unsupportedSubcommand("bumpepoch", arity: 2, tips: [.anyOutput]),
-        unsupportedSubcommand("count-failure-reports", arity: 3, [.admin, .stale], tips: [.anyOutput], instead: "decree status"),
-        unsupportedSubcommand("countkeysinslot", arity: 3, [.stale], instead: "DBSIZE"),
-        unsupportedSubcommand("delslots", arity: -3),
-        unsupportedSubcommand("delslotsrange", arity: -4, since: "7.0.0"),
-        unsupportedSubcommand("failover", arity: -2),
-        unsupportedSubcommand("flushslots", arity: 2),
-        unsupportedSubcommand("forget", arity: 3),
-        unsupportedSubcommand("getkeysinslot", arity: 4, [.stale], tips: [.anyOutput], instead: "SCAN"),
-        unsupportedSubcommand("meet", arity: -4),
-        unsupportedSubcommand("replicate", arity: 3),
-        unsupportedSubcommand("reset", arity: -2, [.admin, .noscript, .stale]),
-        unsupportedSubcommand("saveconfig", arity: 2),
-        unsupportedSubcommand("set-config-epoch", arity: 3),
-        unsupportedSubcommand("setslot", arity: -4),
+        makeUnsupportedSubcommand("addslots", arity: -3),
+        makeUnsupportedSubcommand("addslotsrange", arity: -4, since: "7.0.0"),
+        makeUnsupportedSubcommand("bumpepoch", arity: 2, tips: [.anyOutput]),
+        makeUnsupportedSubcommand("count-failure-reports", arity: 3, [.admin, .stale], tips: [.anyOutput], instead: "decree status"),
+        makeUnsupportedSubcommand("countkeysinslot", arity: 3, [.stale], instead: "DBSIZE"),
+        makeUnsupportedSubcommand("delslots", arity: -3),
+        makeUnsupportedSubcommand("delslotsrange", arity: -4, since: "7.0.0"),
+        makeUnsupportedSubcommand("failover", arity: -2),
+        makeUnsupportedSubcommand("flushslots", arity: 2),
+        makeUnsupportedSubcommand("forget", arity: 3),
+        makeUnsupportedSubcommand("getkeysinslot", arity: 4, [.stale], tips: [.anyOutput], instead: "SCAN"),
+        makeUnsupportedSubcommand("meet", arity: -4),
+        makeUnsupportedSubcommand("replicate", arity: 3),
+        makeUnsupportedSubcommand("reset", arity: -2, [.admin, .noscript, .stale]),
+        makeUnsupportedSubcommand("saveconfig", arity: 2),
+        makeUnsupportedSubcommand("set-config-epoch", arity: 3),
+        makeUnsupportedSubcommand("setslot", arity: -4),
     ]
 
     private static func subcommand(
@@ -74,14 +74,14 @@ enum ClusterCommands {
         }
     }
 
-    private static func replicasSubcommand(_ name: String, since: String) -> CommandSpecification {
+    private static func makeReplicasSubcommand(_ name: String, since: String) -> CommandSpecification {
         subcommand(name, arity: 3, flags: [.admin, .stale], since: since, "Describes all nodes but the primary.") { cluster, arguments in
             let id = arguments.prefix(2)
             return .reply(cluster.replyFromCurrentSlotMap { $0.clusterReplicasReply(of: id) })
         }
     }
 
-    private static func unsupportedSubcommand(
+    private static func makeUnsupportedSubcommand(
         _ name: String, arity: Int, _ flags: [CommandDescription.Flag] = [.admin, .noAsyncLoading, .stale],
         tips: [CommandDescription.Tip] = [], since: String = "3.0.0", instead: String = "decree apply"
     ) -> CommandSpecification {

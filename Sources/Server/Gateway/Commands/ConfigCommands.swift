@@ -10,21 +10,21 @@ import Synchronization
 /// The `CONFIG` command. `CONFIG SET` changes only settings of this node. It can't change those from the cluster's configuration file,
 /// because they must be the same on all nodes.
 enum ConfigCommands {
-    static let parentCommand = CommandSpecification(
+    static let containerCommand = CommandSpecification(
         container: "config", .server, since: "2.0.0", "A container for settings commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [
         CommandSpecification(
-            "config|get", arity: -3, .administrative, .server, since: "2.0.0", complexity: "O(N)",
+            "config|get", arity: -3, .adminCommandFlags, .server, since: "2.0.0", complexity: "O(N)",
             "Returns the values of settings; they are set in the cluster file."
         ) { arguments, _, gateway in
             let patterns = (2..<arguments.count).map { Glob(Array(arguments.text($0).lowercased().utf8)) }
             let found = configNamesAndValues(of: gateway).filter { name, _ in patterns.contains { $0.matches(Array(name.utf8)) } }
             return .reply(.map(found.flatMap { name, value -> [Reply] in [.text(name), .text(value)] }))
         },
-        .helpSubcommand("config", .server),
+        .makeHelpSubcommand("config", .server),
         CommandSpecification(
-            "config|resetstat", arity: 2, .administrative, .server, tips: [.askAllNodes, .allSucceed], since: "2.0.0",
+            "config|resetstat", arity: 2, .adminCommandFlags, .server, tips: [.askAllNodes, .allSucceed], since: "2.0.0",
             "Sets the node's totals in INFO and its metrics of commands to 0."
         ) { _, _, gateway in
             gateway.onEveryLoop { gateway in
@@ -35,7 +35,7 @@ enum ConfigCommands {
             return .reply(.ok)
         },
         CommandSpecification(
-            "config|set", arity: -4, .administrative, .server, tips: [.askAllNodes, .allSucceed], since: "2.0.0", complexity: "O(N)",
+            "config|set", arity: -4, .adminCommandFlags, .server, tips: [.askAllNodes, .allSucceed], since: "2.0.0", complexity: "O(N)",
             "Changes settings of this node until its next start, such as maxclients; the others are set in the cluster file."
         ) { arguments, _, gateway in
             guard arguments.count.isMultiple(of: 2) else { throw RequestError.wrongArity("config|set") }
@@ -66,7 +66,7 @@ enum ConfigCommands {
             ("maxmemory-policy", "noeviction"),
             ("notify-keyspace-events", gateway.options.keyspaceEvents.configValue),
             ("port", String(gateway.clientPortAddress.port)),
-            ("proto-max-bulk-len", String(gateway.limits.requestParsing.requestBytesMax)),
+            ("proto-max-bulk-len", String(gateway.limits.requestParsingLimits.requestBytesMax)),
             ("reads", gateway.readConsistencyName),
             ("request-timeout", String(settings.requestTimeout.nanoseconds / 1_000_000)),
             ("save", ""),
@@ -77,7 +77,7 @@ enum ConfigCommands {
             ("tracking-table-max-keys", String(gateway.options.trackedKeysMax)),
             ("transport", settings.transport.rawValue),
             ("unixsocket", socket?.path ?? ""),
-            ("unixsocketperm", socket?.modeText ?? "0"),
+            ("unixsocketperm", socket?.octalMode ?? "0"),
             ("value-bytes", String(settings.valueBytesMax)),
         ] + gateway.options.encodingThresholds.parameters
     }

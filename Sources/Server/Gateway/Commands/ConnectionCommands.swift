@@ -9,8 +9,9 @@ enum ConnectionCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
             "echo", arity: 2, .loadingStaleFast, .connection, since: "1.0.0", "Returns the given string.",
-            scriptCallKind: .reply({ arguments, _ in echo(arguments) }), makeTransactionStep: { arguments, _, _ in .reply(echo(arguments)) }
-        ) { arguments, _, _ in .reply(echo(arguments)) },
+            scriptCallKind: .reply({ arguments, _ in echoReply(arguments) }),
+            makeTransactionStep: { arguments, _, _ in .reply(echoReply(arguments)) }
+        ) { arguments, _, _ in .reply(echoReply(arguments)) },
         CommandSpecification(
             "hello", arity: -1, .allowedBeforeAuthentication, .connection, since: "6.0.0",
             "Handshakes with the node: protocol version and name.",
@@ -18,15 +19,16 @@ enum ConnectionCommands {
         CommandSpecification(
             "ping", arity: -1, [.fast], .connection, tips: [.askAllShards, .allSucceed], since: "1.0.0",
             "Returns the node's liveliness response.", traits: .isAllowedToSubscribers,
-            scriptCallKind: .reply({ arguments, _ in pong(arguments) }),
-            makeTransactionStep: { arguments, client, _ in arguments.count == 1 && !client.isSubscriber ? .reply(pong(arguments)) : nil }
+            scriptCallKind: .reply({ arguments, _ in pingReply(arguments) }),
+            makeTransactionStep: { arguments, client, _ in arguments.count == 1 && !client.isSubscriber ? .reply(pingReply(arguments)) : nil
+            }
         ) { arguments, client, _ in
             guard arguments.count <= 2 else { throw RequestError.wrongArity("ping") }
             // A RESP2 subscriber parses every reply as a Pub/Sub message, so its pong has to be an array too.
             if client.protocolVersion == .resp2, client.isSubscriber {
                 return .reply(.array([.text("pong"), .bulk(arguments.count == 2 ? arguments.copy(1) : [])]))
             }
-            return .reply(pong(arguments))
+            return .reply(pingReply(arguments))
         },
         CommandSpecification(
             "quit", arity: -1, .allowedBeforeAuthentication, .connection, since: "1.0.0",
@@ -88,8 +90,8 @@ enum ConnectionCommands {
         guard timeout >= 0 else { throw RequestError("ERR timeout is negative") }
     }
 
-    private static func echo(_ arguments: Arguments) -> Reply { .bulk(arguments.copy(1)) }
-    private static func pong(_ arguments: Arguments) -> Reply { arguments.count > 1 ? echo(arguments) : .simple("PONG") }
+    private static func echoReply(_ arguments: Arguments) -> Reply { .bulk(arguments.copy(1)) }
+    private static func pingReply(_ arguments: Arguments) -> Reply { arguments.count > 1 ? echoReply(arguments) : .simple("PONG") }
 
     private static func setAllowsStaleLocalReads(_ isLocal: Bool, _ client: ClientState) -> Action {
         client.readsFromLocalReplica = isLocal

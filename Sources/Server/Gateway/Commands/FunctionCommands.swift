@@ -9,8 +9,8 @@ import DecreeShardState
 /// The commands `FCALL` and `FUNCTION`. Function libraries are stored in the cluster, as replicated data.
 enum FunctionCommands {
     static let all: [CommandSpecification] = [
-        fcallCommand("fcall", isReadOnly: false, "Calls a function."),
-        fcallCommand("fcall_ro", isReadOnly: true, "Calls a function that only reads."),
+        makeFcallCommand("fcall", isReadOnly: false, "Calls a function."),
+        makeFcallCommand("fcall_ro", isReadOnly: true, "Calls a function that only reads."),
         CommandSpecification(
             container: "function", .scripting, since: "7.0.0", "A container for commands about functions.", subcommands),
     ]
@@ -36,7 +36,7 @@ enum FunctionCommands {
             }
             return .mutation(.changeLibraries(.load([], .flush)), .ok)
         },
-        .helpSubcommand("function", .scripting, categories: [.scripting], since: "7.0.0"),
+        .makeHelpSubcommand("function", .scripting, categories: [.scripting], since: "7.0.0"),
         CommandSpecification(
             "function|kill", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.askAllShards, .oneSucceeds], since: "7.0.0",
             "Ends the scripts and functions that are running. They have written nothing.", handler: ScriptCommands.killScripts),
@@ -59,25 +59,25 @@ enum FunctionCommands {
         CommandSpecification(
             "function|stats", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.anyOutput, .askAllShards, .answerSpecially],
             since: "7.0.0", "Returns how many libraries and functions there are."
-        ) { _, _, _ in replyFromStoredLibraries(statsReply) },
+        ) { _, _, _ in replyFromStoredLibraries(functionStatsReply) },
     ]
 
     /// Defines `FCALL` or `FCALL_RO`, whose form is `FCALL function count key … argument …`.
-    private static func fcallCommand(_ name: String, isReadOnly: Bool, _ summary: String) -> CommandSpecification {
+    private static func makeFcallCommand(_ name: String, isReadOnly: Bool, _ summary: String) -> CommandSpecification {
         CommandSpecification(
             name, arity: -3, ScriptCommands.scriptCallFlags(isReadOnly: isReadOnly),
-            keys: ScriptCommands.keyPositions(isReadOnly: isReadOnly),
+            keys: ScriptCommands.scriptKeyPositions(isReadOnly: isReadOnly),
             .scripting,
             since: "7.0.0", complexity: "Depends on the function that is executed.", summary,
             scriptCallKind: .callFunction(isReadOnly: isReadOnly)
         ) { arguments, client, gateway in
             .procedure(
-                ProcedureRequest(arguments: CopiedArguments(arguments), keys: try fcallKeys(arguments, client, gateway)))
+                ProcedureRequest(arguments: CopiedArguments(arguments), keys: try fcallStorageKeys(arguments, client, gateway)))
         }
     }
 
     /// Returns the keys of an `FCALL` request as they are stored: each name combined with the client's database number.
-    static func fcallKeys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
+    static func fcallStorageKeys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError)
         -> [[UInt8]]
     {
         let count = try Script.Call(function: arguments).keyCount
@@ -108,7 +108,7 @@ enum FunctionCommands {
         return functions.first { taken.contains($0.lowercased()) }.map { "ERR Function \($0) already exists" }
     }
 
-    private static func statsReply(of libraries: [FunctionLibrary]) -> Reply {
+    private static func functionStatsReply(of libraries: [FunctionLibrary]) -> Reply {
         let counts: [Reply] = [
             .text("libraries_count"), .integer(Int64(libraries.count)),
             .text("functions_count"), .integer(Int64(libraries.reduce(0) { $0 + $1.functions.count })),

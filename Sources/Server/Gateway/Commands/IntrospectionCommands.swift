@@ -11,7 +11,7 @@ enum IntrospectionCommands {
         .error("ERR more than \(commandNamesPerRequestMax) arguments; without a name all commands are returned")
     }
 
-    static let parentCommand = CommandSpecification(
+    static let containerCommand = CommandSpecification(
         "command", arity: -1, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
         complexity: "O(N)", "Returns detailed information about all commands.", subcommands: subcommands
     ) { _, _, _ in .reply(.array(CommandTable.all.map(\.commandInfoReply))) }
@@ -48,7 +48,7 @@ enum IntrospectionCommands {
                         .array([.bulk($0.key), .set($0.flags.map { .simple($0.rawValue) })])
                     }))
         },
-        .helpSubcommand("command", .server, categories: [.connection]),
+        .makeHelpSubcommand("command", .server, categories: [.connection]),
         CommandSpecification(
             "command|info", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
             complexity: "O(N)", "Returns information about one, multiple or all commands."
@@ -70,7 +70,7 @@ enum IntrospectionCommands {
         let named = try CommandTable.command(of: request) ?? command
         let used = named.usedKeys(request)
         // A command with a key count, such as `EVAL`, may name zero keys, so an empty list is no error for it.
-        guard !used.uses.isEmpty || named.keys.runs.contains(where: \.isCounted) else {
+        guard !used.uses.isEmpty || named.keys.runs.contains(where: \.hasKeyCount) else {
             throw RequestError("ERR The command has no key arguments")
         }
         return used.uses.indices.map { (used.uses[$0].key, used.flags(at: $0)) }
@@ -131,13 +131,13 @@ extension KeyPositions.Run {
             .text("flags"), .set(access.map { .simple($0.rawValue) }),
             .text("begin_search"),
             .map([
-                .text("type"), .text(isAfterStreams ? "keyword" : "index"), .text("spec"),
-                .map(isAfterStreams ? beginSearchByKeyword : beginSearchByIndex),
+                .text("type"), .text(followsStreamsKeyword ? "keyword" : "index"), .text("spec"),
+                .map(followsStreamsKeyword ? beginSearchByKeyword : beginSearchByIndex),
             ]),
             .text("find_keys"),
             .map([
-                .text("type"), .text(isCounted ? "keynum" : "range"), .text("spec"),
-                .map(isCounted ? findKeysByKeyCount : findKeysByRange),
+                .text("type"), .text(hasKeyCount ? "keynum" : "range"), .text("spec"),
+                .map(hasKeyCount ? findKeysByKeyCount : findKeysByRange),
             ]
             ),
         ])
@@ -148,9 +148,9 @@ extension KeyPositions.Run {
 
     private var findKeysByRange: [Reply] {
         [
-            .text("lastkey"), .integer(Int64(isAfterStreams ? -1 : last < 0 ? last : last - first)), .text("keystep"),
+            .text("lastkey"), .integer(Int64(followsStreamsKeyword ? -1 : last < 0 ? last : last - first)), .text("keystep"),
             .integer(Int64(step)),
-            .text("limit"), .integer(isAfterStreams ? 2 : 0),
+            .text("limit"), .integer(followsStreamsKeyword ? 2 : 0),
         ]
     }
 

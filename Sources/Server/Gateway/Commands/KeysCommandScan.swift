@@ -36,10 +36,10 @@ final class KeysCommandScan {
     private func readPage(from cursor: UInt64) {
         let count = KeysWithPrefix.pageSize(forPattern: pattern)
         let page = ServiceRequest.scan(cursor: cursor, count: count, pattern: pattern, isLocal: allowsStaleLocalReads, in: database)
-        gateway.service.execute(page) { [self] in handlePage($0) }
+        gateway.service.execute(page) { [self] in handleScanPage($0) }
     }
 
-    private func handlePage(_ reply: ServiceReply) {
+    private func handleScanPage(_ reply: ServiceReply) {
         switch reply {
         case .failed(let failure): completion(.error(failure.errorText))
         case .outcome(.failed(let failure)): completion(.error(failure.errorText))

@@ -15,10 +15,10 @@ enum LatencyAndMemoryCommands {
     private static let allNodesRoutingTips: [CommandDescription.Tip] = [.anyOutput, .askAllNodes, .answerSpecially]
 
     private static let latencySubcommands: [CommandSpecification] = [
-        latencySubcommand("doctor", arity: 2, "Says in words how slow commands have been.") { _, events, gateway in
+        makeLatencySubcommand("doctor", arity: 2, "Says in words how slow commands have been.") { _, events, gateway in
             .verbatim(latencyDoctorText(events, gateway))
         },
-        latencySubcommand("graph", arity: 3, "Draws the latest samples of an event.") { arguments, events, _ in
+        makeLatencySubcommand("graph", arity: 3, "Draws the latest samples of an event.") { arguments, events, _ in
             guard arguments.text(2) == LatencyEvents.eventName, let longest = events.samples.map(\.milliseconds).max() else {
                 return .error("ERR No samples available for event '\(arguments.prefix(2))'")
             }
@@ -27,10 +27,10 @@ enum LatencyAndMemoryCommands {
             }
             return .verbatim(bars.joined())
         },
-        .helpSubcommand("latency", .server, since: "2.8.13"),
+        .makeHelpSubcommand("latency", .server, since: "2.8.13"),
         // Syntax: `LATENCY HISTOGRAM [command …]`.
         CommandSpecification(
-            "latency|histogram", arity: -2, .administrative, .server, tips: allNodesRoutingTips, since: "7.0.0", complexity: "O(N)",
+            "latency|histogram", arity: -2, .adminCommandFlags, .server, tips: allNodesRoutingTips, since: "7.0.0", complexity: "O(N)",
             "Returns for each command how many calls took at most 1, 2, 4 … microseconds."
         ) { arguments, _, gateway in
             let names = Set<String>((2..<arguments.count).map { arguments.text($0).lowercased() })
@@ -42,21 +42,21 @@ enum LatencyAndMemoryCommands {
                 }
             }
         },
-        latencySubcommand("history", arity: 3, "Returns the latest samples of an event.") { arguments, events, _ in
+        makeLatencySubcommand("history", arity: 3, "Returns the latest samples of an event.") { arguments, events, _ in
             .array(
                 arguments.text(2) == LatencyEvents.eventName
                     ? events.samples.map { .array([.integer($0.unixSecond), .integer($0.milliseconds)]) } : [])
         },
-        latencySubcommand("latest", arity: 2, "Returns the latest and the longest sample of each event.") { _, events, _ in
+        makeLatencySubcommand("latest", arity: 2, "Returns the latest and the longest sample of each event.") { _, events, _ in
             .array(
                 events.samples.suffix(1).map {
                     .array([
                         .text(LatencyEvents.eventName), .integer($0.unixSecond), .integer($0.milliseconds),
-                        .integer(events.longestMilliseconds),
+                        .integer(events.highestLatencyMilliseconds),
                     ])
                 })
         },
-        latencySubcommand("reset", arity: -2, tips: [.askAllNodes, .allSucceed], "Forgets the samples of some events, or of all.") {
+        makeLatencySubcommand("reset", arity: -2, tips: [.askAllNodes, .allSucceed], "Forgets the samples of some events, or of all.") {
             arguments, events, gateway in
             guard arguments.count == 2 || (2..<arguments.count).contains(where: { arguments.text($0) == LatencyEvents.eventName }) else {
                 return .integer(0)
@@ -66,11 +66,11 @@ enum LatencyAndMemoryCommands {
         },
     ]
 
-    private static func latencySubcommand(
+    private static func makeLatencySubcommand(
         _ name: String, arity: Int, tips: [CommandDescription.Tip] = allNodesRoutingTips, _ summary: String,
         reply: @escaping @Sendable (Arguments, LatencyEvents, Gateway) -> Reply
     ) -> CommandSpecification {
-        CommandSpecification("latency|\(name)", arity: arity, .administrative, .server, tips: tips, since: "2.8.13", summary) {
+        CommandSpecification("latency|\(name)", arity: arity, .adminCommandFlags, .server, tips: tips, since: "2.8.13", summary) {
             arguments, _, gateway in .reply(reply(arguments, gateway.shared.latencyEvents.withLock { $0 }, gateway))
         }
     }
@@ -83,22 +83,23 @@ enum LatencyAndMemoryCommands {
                 : "No command has taken \(threshold) ms.\n"
         }
         return
-            "There were slow commands in \(events.samples.count) seconds, the longest with \(events.longestMilliseconds) ms. A command's time includes "
+            "There were slow commands in \(events.samples.count) seconds, the longest with \(events.highestLatencyMilliseconds) ms. A command's time includes "
             + "the way to its leader and to a majority. SLOWLOG GET names the commands, and decree status shows lags and round trips.\n"
     }
 
     private static let memorySubcommands: [CommandSpecification] = [
-        memorySubcommand("doctor", "Says in words what takes the node's memory.") { usage in
+        makeMemorySubcommand("doctor", "Says in words what takes the node's memory.") { usage in
             .verbatim(
                 "The node has \(usage.resident >> 20) MiB, of which \(usage.clients >> 20) MiB are requests and replies of its clients. "
                     + "Keys are on disk: cache-bytes in the cluster file bounds their caches.\n")
         },
-        .helpSubcommand("memory", .server, since: "4.0.0"),
-        memorySubcommand("malloc-stats", "Says that the allocator has no statistics.") { _ in
+        .makeHelpSubcommand("memory", .server, since: "4.0.0"),
+        makeMemorySubcommand("malloc-stats", "Says that the allocator has no statistics.") { _ in
             .verbatim("Stats not supported for the current allocator")
         },
-        memorySubcommand("purge", tips: [.askAllShards, .allSucceed], "Answers OK: the allocator returns memory by itself.") { _ in .ok },
-        memorySubcommand("stats", "Returns what takes the node's memory.") { usage in
+        makeMemorySubcommand("purge", tips: [.askAllShards, .allSucceed], "Answers OK: the allocator returns memory by itself.") { _ in .ok
+        },
+        makeMemorySubcommand("stats", "Returns what takes the node's memory.") { usage in
             let fields: [(String, Int)] = [
                 ("peak.allocated", usage.peak), ("total.allocated", usage.resident), ("replication.backlog", 0), ("clients.slaves", 0),
                 ("clients.normal", usage.clients), ("keys.count", usage.keyCount), ("dataset.bytes", 0),
@@ -108,11 +109,11 @@ enum LatencyAndMemoryCommands {
         },
     ]
 
-    private typealias MemoryUsage = (peak: Int, resident: Int, clients: Int, keyCount: Int)
+    private typealias NodeMemoryFigures = (peak: Int, resident: Int, clients: Int, keyCount: Int)
 
-    private static func memorySubcommand(
+    private static func makeMemorySubcommand(
         _ name: String, tips: [CommandDescription.Tip] = [.anyOutput, .askAllShards, .answerSpecially], _ summary: String,
-        reply: @escaping @Sendable (MemoryUsage) -> Reply
+        reply: @escaping @Sendable (NodeMemoryFigures) -> Reply
     ) -> CommandSpecification {
         CommandSpecification("memory|\(name)", arity: 2, [], .server, tips: tips, since: "4.0.0", summary) { _, _, gateway in
             .asyncReply { completion in
@@ -121,8 +122,8 @@ enum LatencyAndMemoryCommands {
                         func number(_ name: String) -> Int {
                             sections.lazy.flatMap(\.fields).first { $0.0 == name }.flatMap { Int($0.1) } ?? 0
                         }
-                        let memory = gateway.shared.clientMemory
-                        let clients = memory.incompleteRequestBytes + memory.requestLimit.usedBytes + memory.unsentReplyBytes
+                        let memory = gateway.shared.clientMemoryTotals
+                        let clients = memory.incompleteRequestBytes + memory.requestMemoryLimit.usedBytes + memory.unsentReplyBytes
                         completion(reply((number("used_memory_peak"), number("used_memory"), clients, Int(counts.keyCount))))
                     }
                 }

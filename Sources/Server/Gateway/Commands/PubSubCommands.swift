@@ -7,16 +7,16 @@ import Synchronization
 
 enum PubSubCommands {
     static let all: [CommandSpecification] = [
-        subscribeCommand(.channel, since: "2.0.0", "Listens for messages published to the given channels."),
-        subscribeCommand(.pattern, since: "2.0.0", "Listens for messages published to channels that match one of the given patterns."),
-        subscribeCommand(.shardChannel, since: "7.0.0", "Listens for messages published to the given shard channels."),
-        unsubscribeCommand(.channel, since: "2.0.0", "Stops listening for messages to the given channels, or to all."),
-        unsubscribeCommand(.pattern, since: "2.0.0", "Stops listening for messages to the given patterns, or to all."),
-        unsubscribeCommand(.shardChannel, since: "7.0.0", "Stops listening for messages to the given shard channels, or to all."),
-        publishCommand(
+        makeSubscribeCommand(.channel, since: "2.0.0", "Listens for messages published to the given channels."),
+        makeSubscribeCommand(.pattern, since: "2.0.0", "Listens for messages published to channels that match one of the given patterns."),
+        makeSubscribeCommand(.shardChannel, since: "7.0.0", "Listens for messages published to the given shard channels."),
+        makeUnsubscribeCommand(.channel, since: "2.0.0", "Stops listening for messages to the given channels, or to all."),
+        makeUnsubscribeCommand(.pattern, since: "2.0.0", "Stops listening for messages to the given patterns, or to all."),
+        makeUnsubscribeCommand(.shardChannel, since: "7.0.0", "Stops listening for messages to the given shard channels, or to all."),
+        makePublishCommand(
             "publish", isSharded: false, since: "2.0.0", complexity: "O(N+M)",
             "Sends a message to the subscribers of a channel on all nodes, and returns how many there are."),
-        publishCommand(
+        makePublishCommand(
             "spublish", isSharded: true, since: "7.0.0", complexity: "O(N)",
             "Sends a message to the subscribers of a shard channel on all nodes, and returns how many there are."),
         CommandSpecification(
@@ -27,16 +27,16 @@ enum PubSubCommands {
 
     private static let subcommands: [CommandSpecification] = [
         pubSubSubcommand("pubsub|channels", since: "2.8.0", "Returns the channels that have subscribers on any node."),
-        .helpSubcommand("pubsub", .pubsub, since: "6.2.0"),
+        .makeHelpSubcommand("pubsub", .pubsub, since: "6.2.0"),
         pubSubSubcommand("pubsub|numpat", arity: 2, since: "2.8.0", "Returns how many patterns have subscribers on any node."),
         pubSubSubcommand("pubsub|numsub", since: "2.8.0", "Returns how many subscribers each channel has on all nodes."),
         pubSubSubcommand("pubsub|shardchannels", since: "7.0.0", "Returns the shard channels that have subscribers on any node."),
         pubSubSubcommand("pubsub|shardnumsub", since: "7.0.0", "Returns how many subscribers each shard channel has on all nodes."),
     ]
 
-    private static func subscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
+    private static func makeSubscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.commandNames.subscribed, arity: -2, [.pubsub] + .noscriptLoadingStale,
+            kind.subscribeCommandNames.subscribed, arity: -2, [.pubsub] + .noscriptLoadingStale,
             keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary,
             traits: [.isAllowedToSubscribers, kind == .pattern ? .argumentsAreChannelPatterns : .argumentsAreChannels],
@@ -51,9 +51,9 @@ enum PubSubCommands {
             })
     }
 
-    private static func unsubscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
+    private static func makeUnsubscribeCommand(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
-            kind.commandNames.unsubscribed, arity: -1, [.pubsub] + .noscriptLoadingStale,
+            kind.subscribeCommandNames.unsubscribed, arity: -1, [.pubsub] + .noscriptLoadingStale,
             keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary, traits: .isAllowedToSubscribers
         ) { arguments, _, gateway in
@@ -61,7 +61,7 @@ enum PubSubCommands {
         }
     }
 
-    private static func publishCommand(_ name: String, isSharded: Bool, since: String, complexity: String, _ summary: String)
+    private static func makePublishCommand(_ name: String, isSharded: Bool, since: String, complexity: String, _ summary: String)
         -> CommandSpecification
     {
         @Sendable func publication(_ arguments: Arguments, _ gateway: Gateway) throws(RequestError) -> Publication {

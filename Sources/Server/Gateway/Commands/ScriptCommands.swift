@@ -9,10 +9,10 @@ import NIOCore
 
 enum ScriptCommands {
     static let all: [CommandSpecification] = [
-        evalCommand("eval", .source(isReadOnly: false), "Executes a Lua script."),
-        evalCommand("eval_ro", .source(isReadOnly: true), "Executes a Lua script that only reads."),
-        evalCommand("evalsha", .hash(isReadOnly: false), "Executes a Lua script by the SHA-1 of its source."),
-        evalCommand("evalsha_ro", .hash(isReadOnly: true), "Executes a Lua script that only reads, by the SHA-1 of its source."),
+        makeEvalCommand("eval", .source(isReadOnly: false), "Executes a Lua script."),
+        makeEvalCommand("eval_ro", .source(isReadOnly: true), "Executes a Lua script that only reads."),
+        makeEvalCommand("evalsha", .hash(isReadOnly: false), "Executes a Lua script by the SHA-1 of its source."),
+        makeEvalCommand("evalsha_ro", .hash(isReadOnly: true), "Executes a Lua script that only reads, by the SHA-1 of its source."),
         CommandSpecification(
             container: "script", .scripting, since: "2.6.0", "A container for commands about Lua scripts.", subcommands),
     ]
@@ -32,7 +32,7 @@ enum ScriptCommands {
             gateway.scripts.removeAllScripts()
             return .reply(.ok)
         },
-        .helpSubcommand("script", .scripting, categories: [.scripting]),
+        .makeHelpSubcommand("script", .scripting, categories: [.scripting]),
         CommandSpecification(
             "script|kill", arity: 2, [.noscript, .allowBusy], .scripting, tips: [.askAllShards, .oneSucceeds], since: "2.6.0",
             "Ends the scripts that are running. They have written nothing.", handler: killScripts),
@@ -43,12 +43,12 @@ enum ScriptCommands {
         ) { arguments, _, gateway in
             guard let engine = gateway.scripts.engine else { return .error("ERR this node runs no scripts") }
             let source = arguments.copy(2)
-            let hash = SHA1.hexadecimal(source)
+            let hash = SHA1.hexDigest(source)
             // Hold the client's next request until the script is compiled and cached, since it may be an `EVALSHA` of this script.
             return .asyncReply { reply in
                 engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { error in
                     if error == nil { gateway.scripts.add(source) }
-                    reply(error.map { .written($0) } ?? .bulk(hash))
+                    reply(error.map { .encoded($0) } ?? .bulk(hash))
                 }
             }
         },
@@ -61,10 +61,10 @@ enum ScriptCommands {
     ]
 
     /// Defines one variant of `EVAL source count key … argument …` or `EVALSHA hash …`.
-    private static func evalCommand(_ name: String, _ reference: Script.Reference, _ summary: String) -> CommandSpecification {
+    private static func makeEvalCommand(_ name: String, _ reference: Script.Reference, _ summary: String) -> CommandSpecification {
         let isReadOnly = reference.isReadOnly
         return CommandSpecification(
-            name, arity: -3, scriptCallFlags(isReadOnly: isReadOnly), keys: keyPositions(isReadOnly: isReadOnly), .scripting,
+            name, arity: -3, scriptCallFlags(isReadOnly: isReadOnly), keys: scriptKeyPositions(isReadOnly: isReadOnly), .scripting,
             since: isReadOnly ? "7.0.0" : "2.6.0", complexity: "Depends on the script that is executed.", summary,
             scriptCallKind: .evaluate(reference)
         ) { arguments, client, gateway in .procedure(try makeScriptRequest(arguments, reference, client, gateway)) }
@@ -83,7 +83,7 @@ enum ScriptCommands {
         (isReadOnly ? [.readonly] : []) + [.noscript, .stale, .skipMonitor, .noMandatoryKeys, .movableKeys]
     }
 
-    static func keyPositions(isReadOnly: Bool) -> KeyPositions {
+    static func scriptKeyPositions(isReadOnly: Bool) -> KeyPositions {
         isReadOnly ? .counted(at: 2, .readOnly, .access) : .counted(at: 2, .readWrite, .access, .update)
     }
 
@@ -117,7 +117,7 @@ enum ScriptCommands {
         }
         guard let text = source.text else { throw .noScript }
         let keys = try gateway.databaseQualifiedKeys(arguments, 3..<3 + call.keyCount, in: client.databaseForNextRequest)
-        let command = reference.isReadOnly ? readOnlyEvalshaName : evalshaName
+        let command = reference.isReadOnly ? readOnlyEvalshaName : evalshaCommandName
         let wordBytes = command.count + source.hash.count + arguments.dropFirst(2).byteCount
         let byteCount = text.count + wordBytes + 3 * arguments.count
         let bound = gateway.limits.commandBytesMax
@@ -130,6 +130,6 @@ enum ScriptCommands {
         return ProcedureRequest(arguments: words, scriptSource: source, keys: keys)
     }
 
-    private static let evalshaName = Bytes("EVALSHA".utf8)
+    private static let evalshaCommandName = Bytes("EVALSHA".utf8)
     private static let readOnlyEvalshaName = Bytes("EVALSHA_RO".utf8)
 }

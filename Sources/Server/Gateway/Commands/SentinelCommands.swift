@@ -12,9 +12,9 @@ enum SentinelCommands {
 
     /// What the reply to a `SENTINEL` subcommand reveals: the client's primary, its replicas, or neither. A reply that reveals either is
     /// delayed until the other nodes have had time to learn this client's primary.
-    private enum ReplySubject { case nothing, primary, replicas }
+    private enum NodesNamedInReply { case nothing, primary, replicas }
 
-    static let parentCommand = CommandSpecification(
+    static let containerCommand = CommandSpecification(
         container: "sentinel", .server, since: "2.8.4", "A container for the questions that clients ask a Sentinel.", subcommands)
 
     private static let noSuchPrimaryError: Reply = .error("ERR No such master with that name")
@@ -24,30 +24,34 @@ enum SentinelCommands {
     private static let sdownTimeFields: Fields = [("s-down-time", "1")]
 
     private static let subcommands: [CommandSpecification] = [
-        topologySubcommand("ckquorum", about: .nothing, "Says whether this node serves.") { topology, _ in
+        makeDiscoverySubcommand("ckquorum", about: .nothing, "Says whether this node serves.") { topology, _ in
             let count = topology.members(except: topology.memberForThisNode.node).count(where: \.isAlive) + 1
             return topology.memberForThisNode.canServeClients
                 ? .simple("OK \(count) usable Sentinels. This node reaches a majority")
                 : .error("NOQUORUM \(count) usable Sentinels. This node reaches no majority or not all shards, or stops")
         },
-        topologySubcommand("get-master-addr-by-name", about: .primary, otherwise: .nullArray, "Returns the address of this host's primary.")
-        {
+        makeDiscoverySubcommand(
+            "get-master-addr-by-name", about: .primary, otherwise: .nullArray, "Returns the address of this host's primary."
+        ) {
             topology, _ in
             .array([.text(topology.primary.clientAddress.host), .text(String(topology.primary.clientAddress.port))])
         },
-        .helpSubcommand("sentinel", .server, categories: [.connection]),
-        topologySubcommand("master", about: .primary, "Describes this host's primary.") { topology, _ in sentinelMasterReply(topology) },
-        topologySubcommand("masters", takesName: false, about: .primary, "Describes this host's primary, as the only one.") { topology, _ in
+        .makeHelpSubcommand("sentinel", .server, categories: [.connection]),
+        makeDiscoverySubcommand("master", about: .primary, "Describes this host's primary.") { topology, _ in sentinelMasterReply(topology)
+        },
+        makeDiscoverySubcommand("masters", takesName: false, about: .primary, "Describes this host's primary, as the only one.") {
+            topology, _ in
             .array([sentinelMasterReply(topology)])
         },
-        topologySubcommand("myid", takesName: false, about: .nothing, "Returns the ID of this node.") { topology, _ in
+        makeDiscoverySubcommand("myid", takesName: false, about: .nothing, "Returns the ID of this node.") { topology, _ in
             .text(topology.memberForThisNode.id)
         },
-        topologySubcommand("replicas", about: .replicas, "Describes the nodes other than this host's primary.") { topology, _ in
+        makeDiscoverySubcommand("replicas", about: .replicas, "Describes the nodes other than this host's primary.") { topology, _ in
             replicasReply(topology)
         },
         CommandSpecification(
-            "sentinel|reset", arity: 3, .administrative, .server, since: "2.8.4", "Gives each host the node that it has asked first again."
+            "sentinel|reset", arity: 3, .adminCommandFlags, .server, since: "2.8.4",
+            "Gives each host the node that it has asked first again."
         ) { arguments, _, gateway in
             guard let view = gateway.options.sentinel, view.canReassignPrimaries else {
                 return .error("NOQUORUM this node reaches no majority: ask another one")
@@ -56,19 +60,19 @@ enum SentinelCommands {
             gateway.sentinelEmulation.updateState { $0.failBackToPreferredPrimaries() }
             return .reply(.integer(1))
         },
-        topologySubcommand("sentinels", about: .nothing, "Describes the other nodes, those of this datacenter first.") {
+        makeDiscoverySubcommand("sentinels", about: .nothing, "Describes the other nodes, those of this datacenter first.") {
             sentinelsReply($0, at: $1)
         },
-        topologySubcommand("slaves", about: .replicas, "Describes the other nodes. REPLICAS is the newer name.") { topology, _ in
+        makeDiscoverySubcommand("slaves", about: .replicas, "Describes the other nodes. REPLICAS is the newer name.") { topology, _ in
             replicasReply(topology)
         },
     ]
 
     /// Defines a `SENTINEL` subcommand that tells a client about its primary, its replicas or the Sentinels. It is not flagged as
     /// administrative, so that an application's ACL user may send it.
-    private static func topologySubcommand(
-        _ name: String, takesName: Bool = true, about subject: ReplySubject, otherwise: Reply = noSuchPrimaryError, _ summary: String,
-        reply: @escaping @Sendable (ClientTopology, ListenerKind) -> Reply
+    private static func makeDiscoverySubcommand(
+        _ name: String, takesName: Bool = true, about subject: NodesNamedInReply, otherwise: Reply = noSuchPrimaryError, _ summary: String,
+        reply: @escaping @Sendable (EmulatedTopology, ListenerKind) -> Reply
     ) -> CommandSpecification {
         CommandSpecification(
             "sentinel|\(name)", arity: takesName ? 3 : 2, .noscriptLoadingStale, .server, categories: [.connection], since: "2.8.4",
@@ -92,7 +96,7 @@ enum SentinelCommands {
     }
 
     private static func waitForSentinelsToAgree(
-        on subject: ReplySubject, _ client: ClientState, _ gateway: Gateway, then answer: @escaping () -> Void
+        on subject: NodesNamedInReply, _ client: ClientState, _ gateway: Gateway, then answer: @escaping () -> Void
     ) {
         guard subject != .nothing else { return answer() }
         gateway.sentinelEmulation.whenNodeHasStarted {
@@ -102,7 +106,7 @@ enum SentinelCommands {
         }
     }
 
-    private static func sentinelMasterReply(_ topology: ClientTopology) -> Reply {
+    private static func sentinelMasterReply(_ topology: EmulatedTopology) -> Reply {
         let count = topology.replicas.count
         let quorum = (count + 1) / 2 + 1
         let fields: Fields = [
@@ -114,7 +118,7 @@ enum SentinelCommands {
         return nodeDescriptionReply(topology.primary, named: topology.clusterName, at: topology.primary.clientAddress, fields)
     }
 
-    private static func replicasReply(_ topology: ClientTopology) -> Reply {
+    private static func replicasReply(_ topology: EmulatedTopology) -> Reply {
         let primary = topology.primary.clientAddress
         return .array(
             topology.replicas.map { member -> Reply in
@@ -132,8 +136,8 @@ enum SentinelCommands {
 
     /// Returns the reply to `SENTINEL SENTINELS`. On the dedicated Sentinel port, the reply lists only nodes that also have such a port.
     /// Any other node would be listed with its data port, which the client's library would not accept as a Sentinel.
-    private static func sentinelsReply(_ topology: ClientTopology, at entrance: ListenerKind) -> Reply {
-        let others: [ClientTopology.Member] = topology.members(except: topology.memberForThisNode.node).filter {
+    private static func sentinelsReply(_ topology: EmulatedTopology, at entrance: ListenerKind) -> Reply {
+        let others: [EmulatedTopology.Member] = topology.members(except: topology.memberForThisNode.node).filter {
             entrance != .sentinel || $0.node.sentinel != nil
         }
         return .array(
@@ -144,7 +148,7 @@ enum SentinelCommands {
             })
     }
 
-    private static func nodeDescriptionReply(_ member: ClientTopology.Member, named name: String, at address: Address, _ more: Fields)
+    private static func nodeDescriptionReply(_ member: EmulatedTopology.Member, named name: String, at address: Address, _ more: Fields)
         -> Reply
     {
         let fields = [("name", name), ("ip", address.host), ("port", String(address.port)), ("runid", member.id)]

@@ -23,14 +23,14 @@ enum ServerCommands {
         CommandSpecification(
             container: "module", .server, since: "4.0.0", "A container for commands about modules.",
             [
-                .helpSubcommand("module", .server),
+                .makeHelpSubcommand("module", .server),
                 CommandSpecification(
                     "module|list", arity: 2, [.admin, .noscript], .server, tips: [.anyOrder], since: "4.0.0",
                     "Returns an empty list: there are no modules."
                 ) { _, _, _ in .reply(.array([])) },
             ]),
         CommandSpecification(
-            "monitor", arity: 1, .administrative, .server, since: "1.0.0", "Shows each command of this node's clients as it comes."
+            "monitor", arity: 1, .adminCommandFlags, .server, since: "1.0.0", "Shows each command of this node's clients as it comes."
         ) { _, client, gateway in
             gateway.startMonitoring(client)
             return .reply(.ok)
@@ -46,8 +46,8 @@ enum ServerCommands {
         ) { _, _, _ in throw RequestError("ERR clients can't stop a node: send SIGTERM to its process") },
         CommandSpecification(
             "time", arity: 1, .loadingStaleFast, .server, tips: [.anyOutput], since: "2.6.0", "Returns the node's wall clock.",
-            scriptCallKind: .reply({ _, parser in timeReply(parser.wallClockMicroseconds()) })
-        ) { _, _, gateway in .reply(timeReply(gateway.wallClockMicroseconds())) },
+            scriptCallKind: .reply({ _, parser in timeCommandReply(parser.wallClockMicroseconds()) })
+        ) { _, _, gateway in .reply(timeCommandReply(gateway.wallClockMicroseconds())) },
         CommandSpecification(
             container: "slowlog", .server, since: "2.2.12", "A container for commands about slow commands.", slowLogSubcommands),
     ]
@@ -64,7 +64,7 @@ enum ServerCommands {
             let entries = gateway.shared.slowLog.withLock { $0.entries }
             return .reply(.array(entries.prefix(count < 0 ? entries.count : Int(clamping: count)).map(\.reply)))
         },
-        .helpSubcommand("slowlog", .server, since: "6.2.0"),
+        .makeHelpSubcommand("slowlog", .server, since: "6.2.0"),
         CommandSpecification(
             "slowlog|len", arity: 2, [.admin, .loading, .stale], .server, tips: [.askAllNodes, .sum, .anyOutput], since: "2.2.12",
             "Returns how many commands are in the slow log."
@@ -85,7 +85,7 @@ enum ServerCommands {
         ) { _, _, _ in .replyAfterEarlierWrites(.ok) }
     }
 
-    private static func timeReply(_ microseconds: UInt64) -> Reply {
+    private static func timeCommandReply(_ microseconds: UInt64) -> Reply {
         .array([.text(String(microseconds / 1_000_000)), .text(String(microseconds % 1_000_000))])
     }
 }

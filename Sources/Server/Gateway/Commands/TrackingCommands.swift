@@ -2,13 +2,13 @@ import DecreeCommands
 import DecreeRESP
 
 enum TrackingCommands {
-    static let trackingCommand = CommandSpecification(
+    static let clientTrackingSubcommand = CommandSpecification(
         "client|tracking", arity: -3, .noscriptLoadingStale, .connection, since: "6.0.0",
         "Tells the client when a key changes that it has read.",
         handler: handleTracking)
 
     /// `CLIENT CACHING <YES | NO>` turns tracking on or off for the keys of the client's next command.
-    static let cachingCommand = CommandSpecification(
+    static let clientCachingSubcommand = CommandSpecification(
         "client|caching", arity: 3, .noscriptLoadingStale, .connection, since: "6.0.0",
         "Says whether the client keeps what the next command reads."
     ) { arguments, client, _ in
@@ -22,8 +22,8 @@ enum TrackingCommands {
             let (word, needed) = isCached ? ("YES", "OPTIN") : ("NO", "OPTOUT")
             throw RequestError("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(needed) mode.")
         }
-        mode.cachingChoice = isCached
-        mode.isCachingChoiceConsumed = false
+        mode.cachesNextCommandKeys = isCached
+        mode.resetsCachingOnNextCommand = false
         client.tracking = mode
         return .reply(.ok)
     }
@@ -48,7 +48,7 @@ enum TrackingCommands {
             flags = ["on", "bcast"]
             prefixes = tracked.all
         }
-        if let next = client.tracking?.cachingChoice { flags.append(next ? "caching-yes" : "caching-no") }
+        if let next = client.tracking?.cachesNextCommandKeys { flags.append(next ? "caching-yes" : "caching-no") }
         if client.tracking?.ignoresOwnWrites == true { flags.append("noloop") }
         if let redirect = client.tracking?.redirectClientID, !gateway.isClientConnected(redirect) { flags.append("broken_redirect") }
         return .reply(

@@ -10,7 +10,7 @@ enum TransactionCommands {
         ) { _, client, _ in
             guard client.transaction != nil else { throw RequestError("ERR DISCARD without MULTI") }
             client.transaction = nil
-            client.unwatch()
+            client.clearWatchedKeys()
             return .reply(.ok)
         },
         CommandSpecification(
@@ -20,7 +20,7 @@ enum TransactionCommands {
             guard let transaction = client.transaction else { throw RequestError("ERR EXEC without MULTI") }
             client.transaction = nil
             guard !transaction.isAborted else {
-                client.unwatch()
+                client.clearWatchedKeys()
                 throw RequestError("EXECABORT Transaction discarded because of previous errors.")
             }
             // The user's ACL rules may have changed since the commands were queued.
@@ -38,7 +38,7 @@ enum TransactionCommands {
         CommandSpecification(
             "unwatch", arity: 1, commonCommandFlags, .transactions, since: "2.2.0", "Forgets the watched keys."
         ) { _, client, _ in
-            client.unwatch()
+            client.clearWatchedKeys()
             return .reply(.ok)
         },
         CommandSpecification(

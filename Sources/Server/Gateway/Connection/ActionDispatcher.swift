@@ -29,7 +29,7 @@ struct ActionDispatcher {
     let client: ClientState
 
     private var gateway: Gateway { handler.gateway }
-    private var sender: CommandSender { handler.sender }
+    private var commandSender: CommandSender { handler.commandSender }
     private var replies: ReplyWriter { handler.replies }
 
     func dispatch(_ action: Action) -> DispatchResult {
@@ -45,31 +45,31 @@ struct ActionDispatcher {
         case .query(let request, let form, let words): return startQuery(request, form, procedureFallback: words)
         case .mutation(let mutation, let form): return startMutation(mutation, form)
         case .blockingCommand(let request): return dispatchBlockingRequest(request)
-        case .replyAfterEarlierWrites(let reply): return answerNow(orderedAs: .query) { [reply] }
+        case .replyAfterEarlierWrites(let reply): return replyNowIfOrderAllows(orderedAs: .query) { [reply] }
         case .publish(let publication)
         where handler.pipelineOrder.orderingOfCommandsInFlight == .mutation && handler.pipelineOrder.mayInterleaveReadsWithWrites:
-            return beginCommand(.mutation, as: .other) { _ in handler.pipelineOrder.holdBack(publication) }
+            return reserveReplySlotAndStart(.mutation, as: .other) { _ in handler.pipelineOrder.holdBack(publication) }
         case .publish(let publication):
             let wasHolding = replies.holdPushesAndGetWasHolding()
-            defer { if !wasHolding { replies.releasePushes() } }
-            return answerNow(orderedAs: .query) { [.integer(Int64(gateway.publishAndCountReceivers(publication)))] }
+            defer { if !wasHolding { replies.releaseHeldPushes() } }
+            return replyNowIfOrderAllows(orderedAs: .query) { [.integer(Int64(gateway.publishAndCountReceivers(publication)))] }
         // Subscribe only after all earlier commands are answered. Otherwise a RESP2 client could mistake a published message for the reply
         // to one of them.
         case .changeSubscriptions(let change, let kind):
-            return answerNow(orderedAs: .barrier) { gateway.changeSubscriptions(change, kind, of: client) }
+            return replyNowIfOrderAllows(orderedAs: .barrier) { gateway.changeSubscriptions(change, kind, of: client) }
         case .watch(let keys): return TransactionExecutor(handler: handler).watch(keys, self)
         case .executeTransaction(let transaction): return TransactionExecutor(handler: handler).execute(transaction, self)
         case .procedure(let request):
             let procedure = makeProcedure(request)
-            return beginCommand(pipelineOrdering(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
+            return reserveReplySlotAndStart(orderingClass(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
         case .loadLibraries(let sources, let policy, let answersName):
             // Later commands wait for this one, since a write could otherwise overtake it while the libraries are being compiled.
-            return beginCommand(.barrier, as: .write) {
+            return reserveReplySlotAndStart(.barrier, as: .write) {
                 loadLibraries(sources[...], alreadyCompiled: [], policy, repliesWithName: answersName, $0)
             }
         case .administration(let request):
             // An administration request is ordered like a read: it waits for the client's earlier writes, and later writes wait for it.
-            return beginCommand(.query, as: .other) { [handler] sequence in
+            return reserveReplySlotAndStart(.query, as: .other) { [handler] sequence in
                 gateway.service.administer(request) { handler.commandCompleted(sequence, withGatewayReply: Reply($0)) }
             }
         case .relayConnection(let address):
@@ -78,7 +78,7 @@ struct ActionDispatcher {
             return .relayingToOtherNode
         // Later commands wait for `KEYS`, because it scans in several round trips, and a later read could otherwise overtake it.
         case .listMatchingKeys(let pattern, let database):
-            return beginCommand(.barrier, as: .read) { collectKeys(matching: pattern, in: database, $0) }
+            return reserveReplySlotAndStart(.barrier, as: .read) { startKeysCommand(matching: pattern, in: database, $0) }
         }
         return .started
     }
@@ -87,7 +87,7 @@ struct ActionDispatcher {
 
     private func startQuery(_ request: ServiceRequest, _ form: ReplyForm, procedureFallback words: CopiedArguments?) -> DispatchResult {
         if case .command(.query(let query)) = request, words == nil, client.tracking == nil,
-            sender.shouldSendReadThroughLog(query, of: query.keys.all),
+            commandSender.shouldSendReadThroughLog(query, of: query.keys.all),
             tryReserveReplySlot(.mutation, as: .read, form) != nil
         {
             handler.pipelineOrder.holdBack(query)
@@ -97,17 +97,19 @@ struct ActionDispatcher {
         // be. Send them as a procedure instead, which the leader runs like a script. That keeps the order too.
         if let words, case .command = request, client.tracking == nil, handler.pipelineOrder.hasWriteCommandInFlight {
             let procedure = makeProcedure(ProcedureRequest(arguments: words, keys: request.keys))
-            if pipelineOrdering(of: procedure) == .mutation {
-                return beginCommand(.mutation, as: .read) { run(PendingScript(procedure, $0)) }
+            if orderingClass(of: procedure) == .mutation {
+                return reserveReplySlotAndStart(.mutation, as: .read) { run(PendingScript(procedure, $0)) }
             }
         }
-        return beginCommand(pipelineOrdering(ofRead: request), as: .read, form) { sequence in
+        return reserveReplySlotAndStart(orderingClass(ofRead: request), as: .read, form) { sequence in
             if client.tracking != nil {
                 replies.pendingReplies.attachTrackingState(CommandTrackingState(reading: request.keys, client, gateway), of: sequence)
             }
             let fallback = words.map { PendingScript(makeProcedure(ProcedureRequest(arguments: $0, keys: request.keys)), sequence) }
-            sender.execute(request, sequence) { [handler] reply in
-                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return handler.sender.resendRead(asProcedure: fallback) }
+            commandSender.execute(request, sequence) { [handler] reply in
+                if let fallback, reply == .outcome(.failed(.needsProcedure)) {
+                    return handler.commandSender.resendRead(asProcedure: fallback)
+                }
                 handler.commandCompleted(sequence, reply, isQuery: true)
             }
         }
@@ -115,13 +117,14 @@ struct ActionDispatcher {
 
     private func startMutation(_ mutation: Mutation, _ form: ReplyForm) -> DispatchResult {
         // Later commands wait for a mutation that affects every shard, because it takes several steps and they could otherwise overtake it.
-        beginCommand(mutation.isClusterWide ? .barrier : pipelineOrdering(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form)
-        { sequence in
+        reserveReplySlotAndStart(
+            mutation.isClusterWide ? .barrier : orderingClass(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form
+        ) { sequence in
             if client.tracking != nil {
                 replies.pendingReplies.attachTrackingState(CommandTrackingState(writing: mutation, client, gateway), of: sequence)
             }
             let ownKey = client.tracking?.ignoresOwnWrites == true ? gateway.recordNoLoopWrite(mutation, client) : nil
-            sender.execute(.command(.mutation(mutation)), sequence) { [handler] reply in
+            commandSender.execute(.command(.mutation(mutation)), sequence) { [handler] reply in
                 if let ownKey, let client = handler.client { handler.gateway.noLoopWriteEnded(ownKey, reply, client) }
                 handler.commandCompleted(sequence, reply, isQuery: false)
             }
@@ -134,24 +137,24 @@ struct ActionDispatcher {
             return .mustWaitForEarlierCommands
         }
         let command = BlockedCommand(request, gateway: gateway) { [handler] result in
-            handler.waitingRequests.endBlocking()
+            handler.waitingRequests.clearBlockedCommand()
             switch result {
             case .success(let reply): handler.commandCompleted(sequence, reply, isQuery: false)
             // At shutdown, close without a reply, as Redis does. Job-queue workers reconnect after a close, but many exit on an error.
             case .failure(let error) where error.text == BlockedCommand.nodeStoppingError.text:
-                handler.commandCompleted(sequence, withGatewayReply: .written([]))
+                handler.commandCompleted(sequence, withGatewayReply: .encoded([]))
             case .failure(let error): handler.commandCompleted(sequence, withGatewayReply: .error(error.text))
             }
         }
         return .blocked(command)
     }
 
-    private func collectKeys(matching pattern: [UInt8], in database: Database, _ sequence: Int) {
+    private func startKeysCommand(matching pattern: [UInt8], in database: Database, _ sequence: Int) {
         let isWanted = { [handler] in handler.isOpen }
         let collection = KeysCommandScan(
             gateway: gateway, pattern: pattern, in: database, allowsStaleLocalReads: client.readsFromLocalReplica,
             isReplyStillWanted: isWanted
-        ) { [handler] in handler.commandCompleted(sequence, ReplyRing.Answer.fromGateway($0), isQuery: true) }
+        ) { [handler] in handler.commandCompleted(sequence, PendingReplyRing.Answer.fromGateway($0), isQuery: true) }
         collection.begin()
     }
 
@@ -159,7 +162,7 @@ struct ActionDispatcher {
 
     /// Computes the replies and queues them for the client now. Returns `.mustWaitForEarlierCommands` instead if a command of the ordering
     /// class `kind` has to wait for those in flight.
-    private func answerNow(orderedAs kind: PipelineOrder.OrderingClass, with makeReplies: () -> [Reply]) -> DispatchResult {
+    private func replyNowIfOrderAllows(orderedAs kind: PipelineOrder.OrderingClass, with makeReplies: () -> [Reply]) -> DispatchResult {
         guard handler.pipelineOrder.canStartWithoutWaiting(kind) else { return .mustWaitForEarlierCommands }
         for reply in makeReplies() { replies.append(reply, client.protocolVersion) }
         return .started
@@ -167,7 +170,7 @@ struct ActionDispatcher {
 
     private func deferReplyUntilGathered(_ gathered: DeferredReply) {
         let sequence = replies.reserveReplySlot(client.protocolVersion)
-        replies.holdRequests(until: sequence)
+        replies.holdBackRequests(until: sequence)
         // This bypasses the memory limit on replies, since `INFO` has to work when memory is short.
         gathered.completion = { [handler] in handler.storeReply(sequence, .fromGateway($0)) }
     }
@@ -181,7 +184,7 @@ struct ActionDispatcher {
             replies.pendingReplies.attachTrackingState(
                 CommandTrackingState(running: script.procedure, client, gateway), of: script.replySequence)
         }
-        sender.run(script)
+        commandSender.run(script)
     }
 
     /// Builds the `Procedure` that asks the shard's leader to run this request. The client's ACL user is looked up only now, since its
@@ -220,7 +223,7 @@ struct ActionDispatcher {
         }
         engine.library(source, on: gateway.eventLoop).assumeIsolated().whenSuccess { [self] in
             switch $0 {
-            case .error(let error): handler.commandCompleted(sequence, withGatewayReply: .written(error))
+            case .error(let error): handler.commandCompleted(sequence, withGatewayReply: .encoded(error))
             case .library(let library):
                 loadLibraries(sources.dropFirst(), alreadyCompiled: loaded + [library], policy, repliesWithName: answersName, sequence)
             }
@@ -231,11 +234,11 @@ struct ActionDispatcher {
 
     /// Reserves the next position in the order of replies, and calls `start` with its sequence number. Does nothing, and returns
     /// `.mustWaitForEarlierCommands`, if the command can't start yet.
-    func beginCommand(
+    func reserveReplySlotAndStart(
         _ kind: PipelineOrder.OrderingClass, as counted: CommandLatencyClass, _ form: ReplyForm = .value, start: (Int) -> Void
     ) -> DispatchResult {
         guard let sequence = tryReserveReplySlot(kind, as: counted, form) else { return .mustWaitForEarlierCommands }
-        if kind == .mutation { sender.sendHeldReadsAndScripts() }
+        if kind == .mutation { commandSender.sendHeldReadsAndScripts() }
         start(sequence)
         return .started
     }
@@ -247,17 +250,19 @@ struct ActionDispatcher {
     {
         guard handler.pipelineOrder.tryBeginCommand(order, sequence: replies.pendingReplies.nextSequence) else { return nil }
         let work: Int =
-            isWork ? handler.reader.currentRequest.admissionWorkUnits + (kind == .script ? AdmissionControl.extraWorkUnitsPerScript : 0) : 0
+            isWork
+            ? handler.requestReader.currentRequest.admissionWorkUnits + (kind == .script ? AdmissionControl.extraWorkUnitsPerScript : 0) : 0
         let command = CommandInFlight(
-            startedAt: handler.reader.currentRequest.startedAt, kind: kind, statisticsIndex: client.lastCommand?.statisticsIndex ?? 0,
+            startedAt: handler.requestReader.currentRequest.startedAt, kind: kind,
+            statisticsIndex: client.lastCommand?.statisticsIndex ?? 0,
             shardIndex: nil,
             admissionWorkUnits: work,
-            requestCopyForSlowLog: handler.reader.currentRequest.takeArgumentsForSlowLog())
+            requestCopyForSlowLog: handler.requestReader.currentRequest.takeArgumentsForSlowLog())
         if kind == .read { handler.pipelineOrder.markReadCommandSeen(commandOrdinal: command.statisticsIndex) }
         return replies.reserveReplySlot(for: command, form, client.protocolVersion)
     }
 
-    private func pipelineOrdering(ofRead request: ServiceRequest) -> PipelineOrder.OrderingClass {
+    private func orderingClass(ofRead request: ServiceRequest) -> PipelineOrder.OrderingClass {
         switch request {
         case .command, .localReplicaQuery, .crossShardProcedure, .keyspaceStatistics: .query
         // With several shards, `SCAN` and `DBSIZE` can be delayed at a leader by cross-shard transactions that are not yet decided. They
@@ -267,7 +272,7 @@ struct ActionDispatcher {
         }
     }
 
-    func pipelineOrdering(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command])
+    func orderingClass(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command])
         -> PipelineOrder.OrderingClass
     {
         guard gateway.service.shardCount > 1, case .several(let all) = keys() else { return .mutation }
@@ -277,7 +282,7 @@ struct ActionDispatcher {
         return commands().contains { $0.operation?.hasKeyPatterns == true } ? .barrier : .crossShardWrite
     }
 
-    func pipelineOrdering(of procedure: Procedure) -> PipelineOrder.OrderingClass {
+    func orderingClass(of procedure: Procedure) -> PipelineOrder.OrderingClass {
         if gateway.service.shardCount > 1 {
             guard !procedure.keys.isEmpty, gateway.service.shardPlacement(of: procedure.keys) != .severalShards,
                 procedure.scriptHashesAndFunctionNames.allSatisfy({ gateway.scripts.runHistory[$0].usesOnlyOneShard == true })

@@ -60,9 +60,9 @@ final class AdmissionControl {
             || share.workUnitsInFlight * activeConnectionCount < workUnitsPerShardMax
     }
 
-    func commandBegan(_ work: Int, _ share: inout ConnectionLoad) { adjustWorkUnits(work, at: nil, &share) }
+    func addCommandLoad(_ work: Int, _ share: inout ConnectionLoad) { adjustWorkUnits(work, at: nil, &share) }
 
-    func commandRouted(_ work: Int, to shard: Int?, _ share: inout ConnectionLoad) {
+    func recordCommandShard(_ work: Int, to shard: Int?, _ share: inout ConnectionLoad) {
         share.shardOfLastCommand = shard
         guard let shard else { return }
         while loadByShard.count <= shard { loadByShard.append(Load()) }
@@ -70,7 +70,7 @@ final class AdmissionControl {
         loadByShard[shard].adjustByWorkUnits(work)
     }
 
-    func commandEnded(_ command: CommandInFlight, _ share: inout ConnectionLoad) {
+    func removeCommandLoad(_ command: CommandInFlight, _ share: inout ConnectionLoad) {
         if command.admissionWorkUnits > 0 { adjustWorkUnits(-command.admissionWorkUnits, at: command.shardIndex, &share) }
     }
 

@@ -9,7 +9,7 @@ package struct ClientFlowControl {
         /// The connection has as many unanswered commands as its limits allow.
         case tooManyUnansweredCommands
         /// The client reads its replies too slowly, and the node's memory limit allows no more replies to be buffered for it.
-        case replyBacklog
+        case tooManyUnsentReplyBytes
         /// The connection has started many requests in a row, or one of the node's event loops is overloaded. The connection continues a
         /// moment later, so that other clients get a turn.
         case yieldingToOtherClients
@@ -42,7 +42,7 @@ package struct ClientFlowControl {
 
     // MARK: Input from the client's socket
 
-    package mutating func inputReceived() {
+    package mutating func recordSocketRead() {
         requestsSinceSocketRead = 0
         busyRepliesSinceSocketRead = 0
     }
@@ -77,7 +77,7 @@ package struct ClientFlowControl {
     /// Records why the connection does not start its next request. `.awaitingInput` means that nothing holds it back.
     package mutating func setPauseReason(_ reason: PauseReason) { pauseReason = reason }
 
-    package mutating func countRequest() { requestsSinceSocketRead += 1 }
+    package mutating func recordRequestStarted() { requestsSinceSocketRead += 1 }
 
     package mutating func pauseForEarlierCommands() {
         if pauseReason == .awaitingInput { pauseReason = .awaitingEarlierCommands }
@@ -98,7 +98,7 @@ package struct ClientFlowControl {
         case .acceptsNoMoreRequests: true
         // Keep reading while memory allows. Many clients write their whole pipeline before they read any reply, so client and gateway would
         // deadlock if the gateway stopped reading.
-        case .replyBacklog: allowsMore()
+        case .tooManyUnsentReplyBytes: allowsMore()
         }
     }
 

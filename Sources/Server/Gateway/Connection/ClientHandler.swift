@@ -21,9 +21,9 @@ package final class ClientHandler: ChannelDuplexHandler {
     package typealias OutboundOut = ByteBuffer
 
     let gateway: Gateway
-    let reader: RequestReader
+    let requestReader: RequestReader
     let replies: ReplyWriter
-    private(set) lazy var inlineReads = InlineReadPath(gateway, replies: replies) { [unowned self] in
+    private(set) lazy var inlineReadPath = InlineReadPath(gateway, replies: replies) { [unowned self] in
         updateMemoryAccount()
         return hasMemoryForReply(byteCount: $0)
     }
@@ -60,7 +60,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         self.listenerKind = listenerKind
         self.gateway = gateway
         self.isOnlyChannelHandler = isOnlyChannelHandler
-        reader = RequestReader(gateway)
+        requestReader = RequestReader(gateway)
         replies = ReplyWriter(gateway)
         flowControl = ClientFlowControl(
             unansweredCommandsMax: gateway.limits.inFlightCommandsPerClientMax,
@@ -70,8 +70,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     var isOpen: Bool { context != nil }
     var client: ClientState? { interpreter?.client }
-    var sender: CommandSender { CommandSender(handler: self) }
-    private var areRequestsHeldBack: Bool { replies.requestsHeldUntilReplySequence != nil || reader.isParsingOnWorker || isRelaying }
+    var commandSender: CommandSender { CommandSender(handler: self) }
+    private var areRequestsHeldBack: Bool { replies.requestsHeldUntilReplySequence != nil || requestReader.isParsingOnWorker || isRelaying }
 
     /// When the connection last had traffic, for the idle `timeout` setting. Nil if the timeout does not apply. It does not apply to
     /// subscribers, nor to clients that wait for the node, as in `BLPOP`. Nor does it apply after a `DECREE` command, since the backup tool
@@ -81,14 +81,14 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard replies.pendingReplies.isEmpty, replies.output.isEmpty, flowControl.pauseReason == .awaitingInput else { return nil }
         guard waitingRequests.actionWaitingToStart == nil, waitingRequests.blockedCommand == nil else { return nil }
         guard client.lastCommand?.name.hasPrefix("decree|") != true else { return nil }
-        return max(client.connectedAt, reader.currentRequest.startedAt, lastOutputAt)
+        return max(client.connectedAt, requestReader.currentRequest.startedAt, lastOutputAt)
     }
 
     // MARK: - Events of the NIO channel
 
     package func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        if isOnlyChannelHandler { replies.output.directWriter = DirectSocketWriter(context.channel) }
+        if isOnlyChannelHandler { replies.output.directSocketWriter = DirectSocketWriter(context.channel) }
     }
 
     package func channelActive(context: ChannelHandlerContext) {
@@ -148,8 +148,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         if let relay { return relay.send(bytes) }
         processingState.isReadingFromSocket = true
         stalledClientTimer.hasClientSentInput = true
-        flowControl.inputReceived()
-        reader.append(&bytes)
+        flowControl.recordSocketRead()
+        requestReader.append(&bytes)
         dispatchBufferedRequests()
         updateMemoryAccount()
         enforceIncompleteRequestLimit()
@@ -184,17 +184,17 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Starts as many buffered requests as the limits allow, and sends the replies that are ready.
     func processRequestsAndReplies() {
-        processingState.beginProcessing()
+        processingState.markDequeued()
         guard isOpen else { return }
         dispatchBufferedRequests()
-        sender.sendHeldCommandsIfReady()
+        commandSender.sendHeldCommandsIfReady()
         if waitingRequests.actionWaitingToStart == nil { pipelineOrder.resetReadCreditsIfIdle() }
         flush()
         updateMemoryAccount()
         // The flush may have closed the connection.
         guard let context else { return }
         if memoryAccount.hasExceededReplyLimit { return disconnectForUnreadReplies(context) }
-        if flowControl.pauseReason == .replyBacklog { isReplyBacklogTooLarge ? waitForMemory(context) : scheduleProcessing() }
+        if flowControl.pauseReason == .tooManyUnsentReplyBytes { isReplyBacklogTooLarge ? waitForMemory(context) : scheduleProcessing() }
         if flowControl.pauseReason == .yieldingToOtherClients { gateway.scheduler.yieldToOthers(self) }
         closeIfDone(context)
         relay?.forwardHalfCloseAndResumeReading()
@@ -213,7 +213,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     func closeGracefully() {
         flowControl.stopTakingRequests()
         waitingRequests.actionWaitingToStart = nil
-        reader.discardInput()
+        requestReader.discardInput()
         updateMemoryAccount()
         scheduleProcessing()
     }
@@ -233,9 +233,9 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private var mayReadFromSocket: Bool {
         if let relay, !flowControl.hasStoppedTakingRequests { return relay.canForwardClientInput }
-        return flowControl.mayReadFromSocket(bufferedBytes: reader.bufferedBytes) {
-            nodeMemoryTotals.requestLimit.mayClientBufferMore(
-                bufferedBytes: reader.bufferedBytes, clientCount: gateway.connectedClientCount)
+        return flowControl.mayReadFromSocket(bufferedBytes: requestReader.bufferedBytes) {
+            nodeMemoryTotals.requestMemoryLimit.mayClientBufferMore(
+                bufferedBytes: requestReader.bufferedBytes, clientCount: gateway.connectedClientCount)
         }
     }
 
@@ -244,14 +244,16 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func dispatchBufferedRequests() {
         // Return early if there is no request to start. That is the usual case, since the connection is mostly processed only to send a
         // reply.
-        if reader.bufferedBytes == 0, waitingRequests.actionWaitingToStart == nil, flowControl.pauseReason == .awaitingInput { return }
+        if requestReader.bufferedBytes == 0, waitingRequests.actionWaitingToStart == nil, flowControl.pauseReason == .awaitingInput {
+            return
+        }
         guard !processingState.isDispatchingRequests, isOpen, let interpreter else { return }
         processingState.isDispatchingRequests = true
         defer { processingState.isDispatchingRequests = false }
-        reader.currentRequest.startedAt = gateway.eventLoop.now
+        requestReader.currentRequest.startedAt = gateway.eventLoop.now
         flowControl.beginRequestBatch()
         let dispatcher = ActionDispatcher(handler: self, client: interpreter.client)
-        let reads = inlineReads
+        let reads = inlineReadPath
         reads.discardLeaseCheck()
         var isWaiting = waitingRequests.actionWaitingToStart != nil
         requests: repeat {
@@ -261,11 +263,11 @@ package final class ClientHandler: ChannelDuplexHandler {
             guard flowControl.pauseReason == .awaitingInput else { break }
             let waited: RequestReader.NextRequest? =
                 isWaiting ? waitingRequests.actionWaitingToStart.take().map(RequestReader.NextRequest.action) : nil
-            switch waited ?? reader.takeRequest(interpreter, for: self) {
+            switch waited ?? requestReader.parseNextRequest(interpreter, for: self) {
             case .incompleteOrBeingParsed: break requests
             case .emptyRequest: isWaiting = false
             case .answeredInline:
-                flowControl.countRequest()
+                flowControl.recordRequestStarted()
                 updateReplySizeEstimates(reads.lastReplyByteCount, isQuery: true)
             case .action(let action):
                 reads.discardLeaseCheck()
@@ -276,7 +278,7 @@ package final class ClientHandler: ChannelDuplexHandler {
             }
         } while !isWaiting
         if isWaiting || areRequestsHeldBack { flowControl.pauseForEarlierCommands() }
-        if reader.bufferedBytes == 0 || flowControl.hasStoppedTakingRequests { reader.discardInput() }
+        if requestReader.bufferedBytes == 0 || flowControl.hasStoppedTakingRequests { requestReader.discardInput() }
     }
 
     private func start(_ action: Action, _ dispatcher: ActionDispatcher) {
@@ -284,7 +286,7 @@ package final class ClientHandler: ChannelDuplexHandler {
             waitingRequests.actionWaitingToStart = action
             return gateway.scheduler.pause(self)
         }
-        flowControl.countRequest()
+        flowControl.recordRequestStarted()
         replies.decideReplySuppression(of: dispatcher.client)
         switch dispatcher.dispatch(action) {
         case .started: break
@@ -292,16 +294,16 @@ package final class ClientHandler: ChannelDuplexHandler {
         case .closeAfterReplies: flowControl.stopTakingRequests()
         case .relayingToOtherNode: isRelaying = true
         case .blocked(let command):
-            waitingRequests.beginBlocking(command)
+            waitingRequests.setBlockedCommand(command)
             command.begin(for: dispatcher.client)
         }
         replies.requestDispatchEnded(wasDeferred: waitingRequests.actionWaitingToStart != nil)
     }
 
-    func relayOpened(_ opened: NodeRelay) {
+    func handleRelayOpened(_ opened: NodeRelay) {
         guard isOpen else { return opened.close() }
         relay = opened
-        opened.send(reader.takeInput())
+        opened.send(requestReader.takeBufferedInput())
     }
 
     /// The reason to delay the next request because of unanswered commands or an overloaded event loop. Nil if there is no such reason. A
@@ -319,14 +321,14 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard isReplyBacklogTooLarge else { return nil }
         // If the limit is reached only by the estimated size of replies that are still to come, the client is not slow. Just wait for those
         // replies: their arrival resumes the connection.
-        return replies.unsentBytes > NodeWideMemoryLimit.exemptBytesPerClient ? .replyBacklog : .tooManyUnansweredCommands
+        return replies.unsentBytes > NodeWideMemoryLimit.exemptBytesPerClient ? .tooManyUnsentReplyBytes : .tooManyUnansweredCommands
     }
 
     private var isReplyBacklogTooLarge: Bool {
         let bytes = replies.unsentBytes + expectedReplyBytes
         guard bytes > NodeWideMemoryLimit.exemptBytesPerClient else { return false }
         updateMemoryAccount()
-        return !nodeMemoryTotals.replyLimit.mayClientBufferMore(bufferedBytes: bytes, clientCount: gateway.connectedClientCount)
+        return !nodeMemoryTotals.replyMemoryLimit.mayClientBufferMore(bufferedBytes: bytes, clientCount: gateway.connectedClientCount)
     }
 
     /// Ends this connection with `-BUSY` if it has a partly received request, and all clients' partly received requests together exceed the
@@ -340,13 +342,13 @@ package final class ClientHandler: ChannelDuplexHandler {
         }
         closeAfterReplies(
             withError: "BUSY unfinished requests of all clients take more than \(gateway.limits.incompleteRequestBytesMax) bytes")
-        reader.discardInput()
+        requestReader.discardInput()
         updateMemoryAccount()
     }
 
     // MARK: - Accounting for the client's memory
 
-    private var nodeMemoryTotals: ClientMemoryTotals { gateway.shared.clientMemory }
+    private var nodeMemoryTotals: ClientMemoryTotals { gateway.shared.clientMemoryTotals }
 
     private func hasMemoryForReply(byteCount: Int) -> Bool {
         nodeMemoryTotals.hasCapacityForReply(
@@ -367,17 +369,19 @@ package final class ClientHandler: ChannelDuplexHandler {
                 held.unsentReplyBytes = replies.unsentBytes
                 held.expectedReplyBytes = expectedReplyBytes
             }
-            if reader.bufferedBytes > gateway.limits.pausedClientInputBytesMax {
+            if requestReader.bufferedBytes > gateway.limits.pausedClientInputBytesMax {
                 if flowControl.pauseReason == .awaitingInput {
-                    held.incompleteRequestBytes = reader.bufferedBytes
+                    held.incompleteRequestBytes = requestReader.bufferedBytes
                 } else {
-                    held.bufferedRequestBytes = reader.bufferedBytes
+                    held.bufferedRequestBytes = requestReader.bufferedBytes
                 }
             }
         }
         guard held != memoryAccount.lastReportedUsage else { return }
         client?.memoryUsage = held
-        if memoryAccount.reportAndCheckIfFreed(held, to: nodeMemoryTotals) { gateway.onEveryLoop { $0.scheduler.memoryFreed() } }
+        if memoryAccount.reportAndCheckIfFreed(held, to: nodeMemoryTotals) {
+            gateway.onEveryLoop { $0.scheduler.wakeConnectionsAwaitingMemory() }
+        }
     }
 
     private func waitForMemory(_ context: ChannelHandlerContext) {
@@ -389,8 +393,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Records the shard to which a command was sent, for admission control and statistics. `shard` is nil if it went to several shards, or
     /// none.
-    func commandRouted(_ sequence: Int, to shard: Int?) {
-        if isOpen { replies.commandRouted(sequence, to: shard) }
+    func recordCommandShard(_ sequence: Int, to shard: Int?) {
+        if isOpen { replies.recordCommandShard(sequence, to: shard) }
     }
 
     func commandCompleted(_ sequence: Int, _ reply: ServiceReply, isQuery: Bool) {
@@ -405,14 +409,15 @@ package final class ClientHandler: ChannelDuplexHandler {
         storeReply(sequence, .fromGateway(reply), reply.byteCount, isQuery: true)
     }
 
-    func commandCompleted(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool) {
+    func commandCompleted(_ sequence: Int, _ answer: PendingReplyRing.Answer, isQuery: Bool) {
         // Encode a reply with many items on the worker thread, to keep the event loop free. Skip that for a reply above the memory limit:
         // it will be refused anyway, and encoding would copy items that so far share their memory.
-        if answer.hasItems(atLeast: gateway.limits.replyItemsMinForOffload), answer.byteCount <= gateway.limits.totalUnsentReplyBytesMax,
+        if answer.hasItemCount(atLeast: gateway.limits.replyItemsMinForOffload),
+            answer.byteCount <= gateway.limits.totalUnsentReplyBytesMax,
             let work = WorkerOffload(gateway),
             let slot = replies.pendingReplies.unansweredSlot(sequence)
         {
-            return work.encode(answer, for: slot) { [self] in commandCompleted(sequence, .encoded($0), isQuery: isQuery) }
+            return work.encode(answer, for: slot) { [self] in commandCompleted(sequence, .encodedRESP($0), isQuery: isQuery) }
         }
         if case .fromCommandService(.failed(.busy)) = answer { flowControl.countBusyReply() }
         pipelineOrder.commandCompleted()
@@ -430,7 +435,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Stores the reply for sending, if the memory limit on replies allows it. If not, a read is answered with an error instead. A write
     /// has already taken effect and can't be reported as failed, so its connection is marked to be closed.
-    private func storeReply(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
+    private func storeReply(_ sequence: Int, _ answer: PendingReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
         guard replies.unsentBytes + byteCount > NodeWideMemoryLimit.exemptBytesPerClient else { return storeReply(sequence, answer) }
         updateMemoryAccount()
         // A small reply is always accepted, since an error in its place would take as much memory.
@@ -439,10 +444,10 @@ package final class ClientHandler: ChannelDuplexHandler {
             memoryAccount.hasExceededReplyLimit = true
             return storeReply(sequence, answer)
         }
-        // If the reply alone exceeds `replyLimit`, it could fit only while the node has no other client. So answer "too large", and not
+        // If the reply alone exceeds `replyMemoryLimit`, it could fit only while the node has no other client. So answer "too large", and not
         // `-BUSY`, which would invite a retry.
-        guard byteCount <= nodeMemoryTotals.replyLimit.bytesMax else {
-            let text = "a reply of \(byteCount) bytes is over the limit of \(nodeMemoryTotals.replyLimit.bytesMax): ask for less"
+        guard byteCount <= nodeMemoryTotals.replyMemoryLimit.bytesMax else {
+            let text = "a reply of \(byteCount) bytes is over the limit of \(nodeMemoryTotals.replyMemoryLimit.bytesMax): ask for less"
             return storeReply(sequence, .fromCommandService(.failed(.tooLarge(text))))
         }
         let text: String =
@@ -450,8 +455,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         storeReply(sequence, .fromCommandService(.failed(.busy(text))))
     }
 
-    func storeReply(_ sequence: Int, _ answer: ReplyRing.Answer) {
-        guard isOpen else { return sender.sendHeldCommandsIfReady() }
+    func storeReply(_ sequence: Int, _ answer: PendingReplyRing.Answer) {
+        guard isOpen else { return commandSender.sendHeldCommandsIfReady() }
         scheduleProcessing()
         replies.fillReplySlot(sequence, answer)
     }
@@ -466,7 +471,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard let context, !replies.output.isEmpty else { return }
         let byteCount: Int = replies.output.flush(context) { [self] in
             updateMemoryAccount()
-            if flowControl.pauseReason == .replyBacklog { scheduleProcessing() }
+            if flowControl.pauseReason == .tooManyUnsentReplyBytes { scheduleProcessing() }
         }
         gateway.counters.outputBytes += UInt64(byteCount)
         if gateway.options.idleTimeoutSeconds > 0 { lastOutputAt = gateway.eventLoop.now }
@@ -524,7 +529,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         // A lingering close prevents a TCP reset caused by late input. It is unnecessary if the client has half-closed, and is also skipped
         // for a connection that was never admitted.
         guard let context, client != nil, !flowControl.isInputClosed else { return closeNow() }
-        let lastInputAt = max(reader.currentRequest.startedAt, lastIgnoredInputAt)
+        let lastInputAt = max(requestReader.currentRequest.startedAt, lastIgnoredInputAt)
         lingeringClose = LingeringClose(context.channel, lastInputAt: lastInputAt, timeout: gateway.limits.shutdownTimeout)
         if let lingeringClose { lingeringClose.begin() } else { closeNow() }
     }
@@ -538,13 +543,13 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func startStalledClientTimer(_ context: ChannelHandlerContext) {
         stalledClientTimer.start(context, replies.output, for: gateway.limits.stalledClientTimeout) { [self] isTaking in
             guard let context = self.context,
-                flowControl.isClosing || flowControl.pauseReason == .replyBacklog || !replies.output.isChannelWritable
+                flowControl.isClosing || flowControl.pauseReason == .tooManyUnsentReplyBytes || !replies.output.isChannelWritable
             else {
                 return
             }
             // Disconnect a client that neither reads replies nor sends requests. A client whose socket the gateway has stopped reading gets
             // the benefit of the doubt, and counts as sending, unless lack of memory still prevents that read.
-            let isHeldBack = flowControl.pauseReason == .replyBacklog && isReplyBacklogTooLarge && !mayReadFromSocket
+            let isHeldBack = flowControl.pauseReason == .tooManyUnsentReplyBytes && isReplyBacklogTooLarge && !mayReadFromSocket
             let isSending = (stalledClientTimer.hasClientSentInput || isSocketReadDeferred) && !isHeldBack
             guard isTaking || isSending else { return disconnectForUnreadReplies(context) }
             startStalledClientTimer(context)
@@ -561,16 +566,16 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private func releaseResources() {
         waitingRequests.blockedCommand?.clientDisconnected()
-        waitingRequests.endBlocking()
+        waitingRequests.clearBlockedCommand()
         flowControl.stopTakingRequests()
         if isOpen { replies.releaseAdmissionControlLoad() }
         context = nil
         relay.take()?.close()
-        reader.discardInput()
+        requestReader.discardInput()
         replies.discardOutput()
         waitingRequests.actionWaitingToStart = nil
         updateMemoryAccount()
         stalledClientTimer.cancel()
-        sender.sendHeldCommandsIfReady()
+        commandSender.sendHeldCommandsIfReady()
     }
 }

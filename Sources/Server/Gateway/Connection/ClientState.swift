@@ -12,7 +12,7 @@ final class ClientState {
     let remoteAddress: String
     let localAddress: String
     let listenerKind: ListenerKind
-    var sentinelState = ClientRoleReporter.ConnectionState()
+    var roleReportingState = ClientRoleReporter.ConnectionState()
 
     /// Whether the client has connected beyond `maxclients`, and so may only log in and send `DECREE` commands.
     var isOnReservedConnection = false
@@ -97,7 +97,7 @@ final class ClientState {
         for key in keys where watchedKeys.insert(key.key).inserted { watchedKeyVersions.append(key) }
     }
 
-    func unwatch() {
+    func clearWatchedKeys() {
         watchedKeyVersions = []
         watchedKeys = []
         watchedKeyBytes = 0
@@ -124,7 +124,7 @@ final class ClientState {
         replyMode = .on
         transaction = nil
         hasAuthenticated = false
-        unwatch()
+        clearWatchedKeys()
     }
 
     /// Returns this client's line in the reply to `CLIENT LIST`.

@@ -24,7 +24,7 @@ struct CommandSender {
         let hasCredit =
             service.hasLocalTable(for: first)
             || handler.pipelineOrder.hasLoggedReadCredit(commandOrdinal: handler.client?.lastCommand?.statisticsIndex ?? 0)
-        guard hasCredit, query?.isLong != true else { return false }
+        guard hasCredit, query?.isExpensive != true else { return false }
         return service.shardPlacement(of: keys) == .oneShard
     }
 
@@ -34,9 +34,9 @@ struct CommandSender {
         if case .command(let command) = request,
             handler.pipelineOrder.holdBackIfCrossShard((command, completion), isPlainRead: { service.isSingleShardRead($0) })
         {
-            return handler.commandRouted(sequence, to: nil)
+            return handler.recordCommandShard(sequence, to: nil)
         }
-        handler.commandRouted(sequence, to: service.execute(request, connection: connection, completion: completion))
+        handler.recordCommandShard(sequence, to: service.execute(request, connection: connection, completion: completion))
     }
 
     func sendHeldReadsAndScripts() { while let step = handler.pipelineOrder.takeInstructionBeforeWrite() { perform(step) } }
@@ -87,7 +87,7 @@ struct CommandSender {
             rest = rest.dropFirst(reads.count)
             let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
             let shard = service.execute(.command(.mutation(.transaction(transaction))), connection: connection) { finish(reads, with: $0) }
-            for read in reads { handler.commandRouted(read.sequence, to: shard) }
+            for read in reads { handler.recordCommandShard(read.sequence, to: shard) }
         }
     }
 
@@ -113,14 +113,14 @@ struct CommandSender {
         script.runsAcrossShards =
             handler.pipelineOrder.orderingOfCommandsInFlight == .barrier && service.shardPlacement(of: script.procedure.keys) != .oneShard
         if !script.runsAcrossShards, record.isPresumedReadOnly || script.hasNeverRunBefore { script.state = .probablyReadOnly }
-        handler.pipelineOrder.scriptBegan(script)
+        handler.pipelineOrder.recordScriptStarted(script)
 
         if handler.pipelineOrder.orderingOfCommandsInFlight == .mutation {
             perform(.sendScriptThroughLog(script, at: .amongCommands))
         } else if record.isPresumedReadOnly, handler.pipelineOrder.inFlightCommandCount == 1,
             let (outcome, shard) = service.answerInline(script.procedure)
         {
-            handler.commandRouted(script.replySequence, to: shard)
+            handler.recordCommandShard(script.replySequence, to: shard)
             handleReply(.outcome(outcome), for: script)
         } else {
             handler.pipelineOrder.holdBack(script)
@@ -130,7 +130,7 @@ struct CommandSender {
     /// Resends a read that was too costly for the normal path, as a procedure that the leader runs like a script. The connection's later
     /// writes wait for its answer.
     func resendRead(asProcedure script: PendingScript) {
-        handler.pipelineOrder.scriptBegan(script)
+        handler.pipelineOrder.recordScriptStarted(script)
         perform(.sendScriptThroughLog(script, at: nil))
     }
 
@@ -146,7 +146,7 @@ struct CommandSender {
             }
             if handler.isOpen { handler.scheduleProcessing() } else { sendHeldCommandsIfReady() }
         }
-        handler.commandRouted(script.replySequence, to: shard)
+        handler.recordCommandShard(script.replySequence, to: shard)
     }
 
     private func send(_ request: ServiceRequest, for script: PendingScript) {
@@ -155,7 +155,7 @@ struct CommandSender {
             gateway.shared.inFlightScriptCount.subtract(1, ordering: .relaxed)
             handleReply(reply, for: script)
         }
-        handler.commandRouted(script.replySequence, to: shard)
+        handler.recordCommandShard(script.replySequence, to: shard)
     }
 
     private func handleReply(_ reply: ServiceReply, for script: PendingScript) {
@@ -172,7 +172,7 @@ struct CommandSender {
     }
 
     private func finish(_ script: PendingScript, with reply: ServiceReply) {
-        handler.pipelineOrder.scriptEnded(script)
+        handler.pipelineOrder.recordScriptFinished(script)
         guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
             if case .failed = reply, let client = handler.client { gateway.flushClientCacheAfterFailedScript(client) }
             return handler.commandCompleted(script.replySequence, reply, isQuery: false)
@@ -187,14 +187,14 @@ struct CommandSender {
             handler.replies.pendingReplies.unansweredSlot(script.replySequence)?.trackingState?.keysReadByScript = reads.keys
         }
         let wasHolding = handler.replies.holdPushesAndGetWasHolding()
-        defer { if !wasHolding { handler.replies.releasePushes() } }
+        defer { if !wasHolding { handler.replies.releaseHeldPushes() } }
         handler.pipelineOrder.readReplySizeEstimate.recordReplySize(answer.reply.count)
-        let steps = script.transactionSteps(of: answer)
+        let steps = script.execSteps(of: answer)
         if steps == nil || answer.publishingRequestIndexes.isEmpty {
             for publication in answer.publications { _ = gateway.publishAndCountReceivers(publication) }
         }
-        guard let steps else { return handler.commandCompleted(script.replySequence, .fromGateway(.written(answer.reply)), isQuery: false) }
-        TransactionExecutor(handler: handler).transactionCompleted(
+        guard let steps else { return handler.commandCompleted(script.replySequence, .fromGateway(.encoded(answer.reply)), isQuery: false) }
+        TransactionExecutor(handler: handler).handleTransactionReply(
             script.replySequence, .outcome(.transaction([])), of: steps, isQuery: false)
     }
 }

@@ -16,5 +16,5 @@ struct ConnectionProcessingState {
         return true
     }
 
-    mutating func beginProcessing() { isQueuedWithScheduler = false }
+    mutating func markDequeued() { isQueuedWithScheduler = false }
 }

@@ -72,14 +72,16 @@ final class ConnectionScheduler {
 
     /// Schedules all paused connections, in the order in which they were paused. A connection that still has to wait will pause itself
     /// again.
-    func resumePaused() {
+    func resumePausedConnections() {
         let resumed = exchange(&pausedConnections, with: [:]).values.sorted { $0.position < $1.position }
         for entry in resumed { entry.handler.scheduleProcessing() }
     }
 
     func waitForMemory(_ handler: ClientHandler) { if let client = handler.client { connectionsAwaitingMemory[client.id] = handler } }
 
-    func memoryFreed() { for handler in exchange(&connectionsAwaitingMemory, with: [:]).values { handler.scheduleProcessing() } }
+    func wakeConnectionsAwaitingMemory() {
+        for handler in exchange(&connectionsAwaitingMemory, with: [:]).values { handler.scheduleProcessing() }
+    }
 
     func removeClient(_ client: UInt64) {
         connectionsAwaitingMemory[client] = nil

@@ -50,7 +50,7 @@ final class InlineReadPath {
         }
         let key = client.database.stored(keyBuffer)
         gateway.service.updateCachedLeaseCheck(of: key, &lastLeaseCheck)
-        guard let table = lastLeaseCheck?.readableTable else { return false }
+        guard let table = lastLeaseCheck?.leasedLocalTable else { return false }
         let version = client.protocolVersion
         return table.withStringValue(of: key) { value in
             gateway.counters.countKeyspaceLookup(isHit: value != nil)
@@ -73,7 +73,7 @@ final class InlineReadPath {
 
     private func tryAnswer(_ query: Query, of key: Key, _ form: ReplyForm, _ client: ClientState) -> Bool {
         gateway.service.updateCachedLeaseCheck(of: key, &lastLeaseCheck)
-        guard let outcome = lastLeaseCheck?.readableTable?.answer(query) else { return false }
+        guard let outcome = lastLeaseCheck?.leasedLocalTable?.answer(query) else { return false }
         lastReplyByteCount = ServiceReply.outcome(outcome).byteCount
         guard fitsInOutput(lastReplyByteCount) else { return false }
         gateway.counters.countHitOrMiss(of: outcome)

@@ -57,14 +57,14 @@ final class NodeRelay: ChannelDuplexHandler {
             client.closeGracefully()
         }
         client.commandCompleted(sequence, withGatewayReply: .ok)
-        client.relayOpened(self)
+        client.handleRelayOpened(self)
     }
 
     private static func failureReason(_ error: any Error) -> String {
         switch error {
         case let error as NIOConnectionError: error.connectionErrors.first.map { failureReason($0.error) } ?? "there is no such host"
         case ChannelError.connectTimeout: "no answer in time"
-        default: Listening.reason(error)
+        default: SocketListeners.reason(error)
         }
     }
 

@@ -33,7 +33,7 @@ package struct PipelineOrder {
     enum SenderInstruction {
         case sendReadsThroughLog([HeldRead])
         case sendReadsBypassingLog([HeldRead])
-        case sendScriptThroughLog(PendingScript, at: Procedure.Position?)
+        case sendScriptThroughLog(PendingScript, at: Procedure.PipelineContext?)
         case tryScriptAsReadOnly(PendingScript)
         case deliverScriptReply(PendingScript, ServiceReply)
         case runAcrossShards(PendingScript)
@@ -146,12 +146,12 @@ package struct PipelineOrder {
         inFlightCommandCount -= 1
     }
 
-    mutating func scriptBegan(_ script: PendingScript) {
+    mutating func recordScriptStarted(_ script: PendingScript) {
         inFlightProcedureCount += 1
         if script.state == .needsLogEntry { loggedProcedureCount += 1 }
     }
 
-    mutating func scriptEnded(_ script: PendingScript) {
+    mutating func recordScriptFinished(_ script: PendingScript) {
         inFlightProcedureCount -= 1
         if script.state == .needsLogEntry { loggedProcedureCount -= 1 }
         invariant(0 <= loggedProcedureCount && loggedProcedureCount <= inFlightProcedureCount, "a script ends once")
@@ -229,7 +229,7 @@ package struct PipelineOrder {
         }
         if orderingOfCommandsInFlight == .mutation || loggedProcedureCount > 0 {
             requeueReadOnlyScriptsForLog()
-            let position: Procedure.Position = orderingOfCommandsInFlight == .mutation ? .amongCommands : .amongProcedures
+            let position: Procedure.PipelineContext = orderingOfCommandsInFlight == .mutation ? .amongCommands : .amongProcedures
             return heldScripts.popFirst().map { .sendScriptThroughLog($0, at: position) }
         }
         // No held-back script is known to write, so try the next one as a read. Like any read that bypasses the log, it first waits until

@@ -7,7 +7,7 @@ import NIOCore
 /// This is a class because it is reentrant: a command may close its own connection, which discards the input while that command is being
 /// interpreted.
 final class RequestReader {
-    var currentRequest = CurrentRequest()
+    var currentRequest = CurrentRequestMetrics()
 
     private let gateway: Gateway
     private var input = ByteBuffer()
@@ -18,7 +18,7 @@ final class RequestReader {
 
     init(_ gateway: Gateway) {
         self.gateway = gateway
-        scanner = RequestScanner(limits: gateway.limits.requestParsing)
+        scanner = RequestScanner(limits: gateway.limits.requestParsingLimits)
     }
 
     var bufferedBytes: Int { input.readableBytes }
@@ -34,7 +34,7 @@ final class RequestReader {
 
     func discardInput() { input = ByteBuffer() }
 
-    func takeInput() -> ByteBuffer { exchange(&input, with: ByteBuffer()) }
+    func takeBufferedInput() -> ByteBuffer { exchange(&input, with: ByteBuffer()) }
 
     enum NextRequest {
         /// The input holds no complete request, or the request is long and is being parsed on the worker thread.
@@ -46,7 +46,7 @@ final class RequestReader {
         case action(Action)
     }
 
-    func takeRequest(_ interpreter: CommandInterpreter, for handler: ClientHandler) -> NextRequest {
+    func parseNextRequest(_ interpreter: CommandInterpreter, for handler: ClientHandler) -> NextRequest {
         guard input.readableBytes > 0 else { return .incompleteOrBeingParsed }
         scanner.isUnauthenticated = interpreter.client.user == nil
         let taken: NextRequest = input.withUnsafeReadableBytes { bytes in
@@ -91,8 +91,8 @@ final class RequestReader {
         let client = interpreter.client
         currentRequest.countWorkUnits(of: arguments, byteCount: byteCount, isInTransaction: client.transaction != nil)
         client.lastRequestAt = currentRequest.startedAt
-        let reads = handler.inlineReads
-        let action = interpreter.interpret(arguments, parsed: parsedLongRequest.take(), inlineReads: reads)
+        let reads = handler.inlineReadPath
+        let action = interpreter.interpret(arguments, parsed: parsedLongRequest.take(), inlineReadPath: reads)
         if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.sendToMonitors(arguments, of: client) }
         guard let action else {
             currentRequest.startedAt = gateway.latencyRecorder.recordInlineReplyReturningNow(

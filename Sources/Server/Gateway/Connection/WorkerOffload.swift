@@ -49,7 +49,7 @@ struct WorkerOffload {
         return true
     }
 
-    func encode(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot, completion: @escaping (ByteBuffer) -> Void) {
+    func encode(_ answer: PendingReplyRing.Answer, for slot: PendingReplyRing.Slot, completion: @escaping (ByteBuffer) -> Void) {
         let form = slot.replyForm
         let version = slot.protocolVersion
         let encode: @Sendable () -> ByteBuffer = {
@@ -61,8 +61,8 @@ struct WorkerOffload {
     }
 }
 
-extension ReplyRing.Answer {
-    func hasItems(atLeast count: Int) -> Bool {
+extension PendingReplyRing.Answer {
+    func hasItemCount(atLeast count: Int) -> Bool {
         switch self {
         case .fromCommandService(.outcome(let outcome)): outcome.itemCount(upTo: count) >= count
         case .transaction(let outcomes, _): Outcome.items(outcomes).itemCount(upTo: count) >= count

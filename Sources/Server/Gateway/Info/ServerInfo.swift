@@ -109,18 +109,18 @@ final class ServerInfo {
     private func standardRedisSections(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Sections {
         let seconds = String(gateway.wallClockMicroseconds() / 1_000_000)
         return [
-            ("Server", serverFields(loops, gateway)),
-            ("Clients", clientFields(loops, gateway)),
-            ("Memory", [("number_of_cached_scripts", String(gateway.scripts.cache.count))] + ConstantInfoFields.memoryFields),
+            ("Server", serverSectionFields(loops, gateway)),
+            ("Clients", clientsSectionFields(loops, gateway)),
+            ("Memory", [("number_of_cached_scripts", String(gateway.scripts.cache.count))] + ConstantInfoFields.memorySectionFields),
             // Report the current time as that of the last save, because every acknowledged write is already durable.
-            ("Persistence", ConstantInfoFields.persistenceFields + [("rdb_last_save_time", seconds)]),
+            ("Persistence", ConstantInfoFields.persistenceSectionFields + [("rdb_last_save_time", seconds)]),
             ("Cluster", [("cluster_enabled", gateway.settings.clusterMode == .emulated ? "1" : "0")]),
-            ("Keyspace", keyspaceFields(gateway.shared)),
-            ("Stats", statisticsFields(loops, gateway) + pubSubAndTrackingFields(gateway) + ConstantInfoFields.statisticsFields),
+            ("Keyspace", keyspaceSectionFields(gateway.shared)),
+            ("Stats", statsSectionFields(loops, gateway) + pubSubAndTrackingFields(gateway) + ConstantInfoFields.statsSectionFields),
         ]
     }
 
-    private func serverFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
+    private func serverSectionFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
         let uptime = (gateway.eventLoop.now - startedAt).nanoseconds / 1_000_000_000
         return [
             ("redis_version", Gateway.redisVersion), ("decree_version", decreeVersion),
@@ -130,8 +130,8 @@ final class ServerInfo {
         ]
     }
 
-    private func clientFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
-        let memory = gateway.shared.clientMemory
+    private func clientsSectionFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
+        let memory = gateway.shared.clientMemoryTotals
         let blocked = loops.flatMap(\.blockedClients)
         let numbers: [(String, Int)] = [
             ("connected_clients", gateway.connectedClientCount), ("maxclients", gateway.options.clientsMax),
@@ -142,7 +142,7 @@ final class ServerInfo {
             ("pubsub_clients", loops.reduce(0) { $0 + $1.subscriberCount }),
             ("watching_clients", loops.reduce(0) { $0 + $1.clientsWatchingKeysCount }),
             ("unfinished_request_bytes", memory.incompleteRequestBytes),
-            ("waiting_request_bytes", memory.requestLimit.usedBytes),
+            ("waiting_request_bytes", memory.requestMemoryLimit.usedBytes),
             ("waiting_reply_bytes", memory.unsentReplyBytes),
         ]
         return numbers.map { ($0, String($1)) }
@@ -151,7 +151,7 @@ final class ServerInfo {
     /// Returns the `Keyspace` section of `INFO`. The order within a line matters, because some monitoring agents parse it by position.
     /// Agents older than Redis 7.4 skip a line with a fourth value, so `keys_with_volatile_items` is added only once some hash field has
     /// had a TTL.
-    private func keyspaceFields(_ shared: SharedGatewayState) -> Fields {
+    private func keyspaceSectionFields(_ shared: SharedGatewayState) -> Fields {
         let counts = shared.keyCounts.withLock { $0 }
         if counts.entries.contains(where: { $0.hashesWithExpiringFields > 0 }) {
             shared.hasSeenHashFieldTTLs.store(true, ordering: .relaxed)
@@ -163,7 +163,7 @@ final class ServerInfo {
         }
     }
 
-    private func statisticsFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
+    private func statsSectionFields(_ loops: [EventLoopStatistics], _ gateway: Gateway) -> Fields {
         let counters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }
         let uptime = gateway.eventLoop.now - startedAt
         let traffic: TrafficRate = gateway.shared.trafficRate.withLock { rate in
@@ -199,7 +199,7 @@ final class ServerInfo {
         let tracking: [(String, Int)] = gateway.shared.clients.withLock {
             [
                 ("tracking_total_keys", $0.tracking.keyCount), ("tracking_total_items", $0.tracking.clientKeyPairCount),
-                ("tracking_total_prefixes", $0.tracking.prefixCount),
+                ("tracking_total_prefixes", $0.tracking.broadcastPrefixCount),
             ]
         }
         return (subscriptions + tracking).map { ($0, String($1)) }

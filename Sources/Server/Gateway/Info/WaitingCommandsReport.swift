@@ -12,13 +12,13 @@ enum WaitingCommandsReport {
 
     static func buildReply(_ gateway: Gateway, completion: @escaping (Reply) -> Void) {
         gateway.gather { gateway in
-            longestWaits(of: gateway.service.waitingCommands + gateway.handlersByClientID.values.compactMap(waitingCommand))
+            longestWaitingCommands(of: gateway.service.waitingCommands + gateway.handlersByClientID.values.compactMap(waitingCommand))
         } completion: { loops in
-            completion(.array(longestWaits(of: loops.flatMap(\.self)).map(reply)))
+            completion(.array(longestWaitingCommands(of: loops.flatMap(\.self)).map(reply)))
         }
     }
 
-    private static func longestWaits(of waits: [WaitingCommand]) -> [WaitingCommand] {
+    private static func longestWaitingCommands(of waits: [WaitingCommand]) -> [WaitingCommand] {
         Array(waits.sorted { $0.timeWaited > $1.timeWaited }.prefix(listedCommandsMax))
     }
 
@@ -34,7 +34,7 @@ enum WaitingCommandsReport {
         switch handler.flowControl.pauseReason {
         case .awaitingEarlierCommands:
             return WaitingCommand(.connection, for: .earlierCommand, timeWaited: age, firstKey: nil, connection: client.connectionID)
-        case .tooManyUnansweredCommands, .replyBacklog:
+        case .tooManyUnansweredCommands, .tooManyUnsentReplyBytes:
             return WaitingCommand(.connection, for: .queueCapacity, timeWaited: age, firstKey: nil, connection: client.connectionID)
         case .awaitingInput, .yieldingToOtherClients, .acceptsNoMoreRequests: return nil
         }

@@ -27,15 +27,15 @@ extension Gateway {
             }
             return names.map { name in
                 client.subscriptions[kind, default: []].insert(name)
-                return subscriptionConfirmation(kind.commandNames.subscribed, name, kind, client)
+                return subscriptionConfirmation(kind.subscribeCommandNames.subscribed, name, kind, client)
             }
         case .unsubscribe(let names):
             let names = names.isEmpty ? Array(client.subscriptions[kind] ?? []) : names
-            guard !names.isEmpty else { return [subscriptionConfirmation(kind.commandNames.unsubscribed, nil, kind, client)] }
+            guard !names.isEmpty else { return [subscriptionConfirmation(kind.subscribeCommandNames.unsubscribed, nil, kind, client)] }
             withClientDirectory { for name in names { $0.subscriptions.unsubscribe(client.id, from: name, kind) } }
             return names.map { name in
                 client.subscriptions[kind]?.remove(name)
-                return subscriptionConfirmation(kind.commandNames.unsubscribed, name, kind, client)
+                return subscriptionConfirmation(kind.subscribeCommandNames.unsubscribed, name, kind, client)
             }
         }
     }

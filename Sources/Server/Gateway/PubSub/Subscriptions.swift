@@ -10,7 +10,7 @@ enum SubscriptionKind: UInt8, Hashable, Sendable {
     case shardChannel = 2
 
     /// The names of the subscribe and unsubscribe commands for this kind. Their confirmation replies begin with the same words.
-    var commandNames: (subscribed: String, unsubscribed: String) {
+    var subscribeCommandNames: (subscribed: String, unsubscribed: String) {
         switch self {
         case .channel: ("subscribe", "unsubscribe")
         case .pattern: ("psubscribe", "punsubscribe")

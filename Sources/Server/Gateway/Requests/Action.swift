@@ -56,7 +56,7 @@ enum Action {
         case .write(let write, let form): self = .mutation(.write(write), form)
         case .blocking(let inner, let blocking):
             self =
-                inner.command.map { .blockingCommand(BlockingRequest(nonBlockingCommand: $0, replyForm: $1, waitCondition: blocking)) }
+                inner.command.map { .blockingCommand(BlockingRequest(nonBlockingCommand: $0, replyForm: $1, blockingCondition: blocking)) }
                 ?? Action(inner, isLocal: isLocal)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
             self = .query(.scan(cursor: cursor, count: count, pattern: pattern, isLocal: isLocal, kind: kind, in: database), form)

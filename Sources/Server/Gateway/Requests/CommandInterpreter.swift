@@ -27,7 +27,7 @@ final class CommandInterpreter {
 
     /// Returns the action for a request, or nil if the fast path `reads` has already answered it. `parsed` is the result of parsing a long
     /// request on the worker thread, if that was done.
-    func interpret(_ arguments: Arguments, parsed: WorkerParseResult? = nil, inlineReads reads: InlineReadPath? = nil) -> Action? {
+    func interpret(_ arguments: Arguments, parsed: WorkerParseResult? = nil, inlineReadPath reads: InlineReadPath? = nil) -> Action? {
         gateway.counters.commandsProcessed += 1
         gateway.commandRate.countCommand(at: client.lastRequestAt)
         // Reset this first, so that an unknown command is not attributed to the command before it.
@@ -44,7 +44,8 @@ final class CommandInterpreter {
             }
             client.lastCommand = command
             if !client.skipsACLChecks {
-                if client.listenerKind == .sentinel, let refusal = SentinelPort.refusalIfUnsupportedOrCutOff(for: command, gateway) {
+                if client.listenerKind == .sentinel, let refusal = SentinelPortCommands.refusalIfUnsupportedOrCutOff(for: command, gateway)
+                {
                     return refusal
                 }
                 try checkACL(command, arguments)
@@ -111,7 +112,7 @@ final class CommandInterpreter {
         // Subscribe only if the connection is still open, since nothing would remove the subscription of a closed one.
         case .changeSubscriptions(let change, let kind)? where gateway.handlersByClientID[client.id] != nil:
             // As in Redis, write one reply for each channel, although the array that `EXEC` returns counts the command as one element.
-            return .written(gateway.changeSubscriptions(change, kind, of: client).flatMap { $0.bytes(as: client.protocolVersion) })
+            return .encoded(gateway.changeSubscriptions(change, kind, of: client).flatMap { $0.bytes(as: client.protocolVersion) })
         default: return .error("ERR this command can't be part of a transaction")
         }
     }

@@ -77,7 +77,7 @@ final class CommandSpecification: Sendable {
         self.init(name, arity: -2, [], group, categories: [], since: since, summary, subcommands: data + own, handler: nil)
     }
 
-    static func helpSubcommand(
+    static func makeHelpSubcommand(
         _ name: String, _ group: CommandDescription.Group, categories: [CommandDescription.Category] = [], since: String = "5.0.0"
     ) -> CommandSpecification {
         CommandSpecification(
@@ -93,7 +93,7 @@ final class CommandSpecification: Sendable {
 
     subscript<Value>(dynamicMember path: KeyPath<CommandDescription, Value>) -> Value { description[keyPath: path] }
 
-    func acceptsArgumentCount(_ argumentCount: Int) -> Bool { description.takes(argumentCount) }
+    func acceptsArgumentCount(_ argumentCount: Int) -> Bool { description.acceptsArgumentCount(argumentCount) }
 
     func usedKeys(_ arguments: Arguments) -> RequestKeys { RequestKeys(description, dataCommand, arguments) }
 
@@ -111,7 +111,7 @@ final class CommandSpecification: Sendable {
 
 extension [CommandDescription.Flag] {
     static let noscriptLoadingStale: Self = [.noscript, .loading, .stale]
-    static let administrative: Self = [.admin] + noscriptLoadingStale
+    static let adminCommandFlags: Self = [.admin] + noscriptLoadingStale
     static let loadingStaleFast: Self = [.loading, .stale, .fast]
     /// The flags of a command that a client may send before it has authenticated, and while the server is busy.
     static let allowedBeforeAuthentication: Self = noscriptLoadingStale + [.fast, .noAuth, .allowBusy]

@@ -5,8 +5,11 @@ enum CommandTable {
     static let all: [CommandSpecification] = [
         ConnectionCommands.all, dataCommands, containerCommands, TransactionCommands.all, PubSubCommands.all, ScriptCommands.all,
         FunctionCommands.all,
-        ACLCommands.all, ServerCommands.all, LatencyAndMemoryCommands.all, ClusterCommands.all, [SentinelCommands.parentCommand],
-        [ClientCommands.parentCommand, IntrospectionCommands.parentCommand, ConfigCommands.parentCommand, DecreeCommands.parentCommand],
+        ACLCommands.all, ServerCommands.all, LatencyAndMemoryCommands.all, ClusterCommands.all, [SentinelCommands.containerCommand],
+        [
+            ClientCommands.containerCommand, IntrospectionCommands.containerCommand, ConfigCommands.containerCommand,
+            DecreeCommands.containerCommand,
+        ],
     ].flatMap { (commands: [CommandSpecification]) in commands }
 
     /// Each command, followed by its subcommands.
@@ -67,12 +70,12 @@ enum CommandTable {
     private static let containerCommands: [CommandSpecification] = [
         CommandSpecification(
             container: "object", .generic, since: "2.2.3", "A container for object introspection commands.",
-            [.helpSubcommand("object", .generic, categories: [.keyspace], since: "6.2.0")]),
+            [.makeHelpSubcommand("object", .generic, categories: [.keyspace], since: "6.2.0")]),
         CommandSpecification(
             container: "xgroup", .stream, since: "5.0.0", "A container for commands about groups of consumers.",
-            [.helpSubcommand("xgroup", .stream, categories: [.stream])]),
+            [.makeHelpSubcommand("xgroup", .stream, categories: [.stream])]),
         CommandSpecification(
             container: "xinfo", .stream, since: "5.0.0", "A container for questions about streams.",
-            [.helpSubcommand("xinfo", .stream, categories: [.stream])]),
+            [.makeHelpSubcommand("xinfo", .stream, categories: [.stream])]),
     ]
 }

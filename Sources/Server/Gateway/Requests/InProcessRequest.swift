@@ -91,7 +91,7 @@ package final class InProcessRequest {
             return finish(reply, in: .value)
         }
         for publication in answer.publications { _ = gateway.publishAndCountReceivers(publication) }
-        guard answer.reply.first == UInt8(ascii: "-") else { return finish(.written(answer.reply)) }
+        guard answer.reply.first == UInt8(ascii: "-") else { return finish(.encoded(answer.reply)) }
         let error = String(decoding: answer.reply.dropFirst().dropLast(2), as: UTF8.self)
         // Report a script's error as "outcome unknown", because a script keeps what it wrote before it failed, as in Redis. The error's
         // text is no proof that nothing was written, since a script can return any text.

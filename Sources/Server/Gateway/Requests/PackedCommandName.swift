@@ -2,9 +2,9 @@ import DecreeRESP
 
 /// A command's name in upper case, packed into three 64-bit integers, so that it can be compared and hashed without a loop over its bytes.
 struct PackedCommandName: Equatable, Sendable {
-    private let highBytes: UInt64
-    private let middleBytes: UInt64
-    private let lowBytes: UInt64
+    private let highWord: UInt64
+    private let middleWord: UInt64
+    private let lowWord: UInt64
 
     /// Returns nil for more than 24 bytes, since no command's name is that long. Also returns nil if the first byte is zero, since leading
     /// zeros vanish in the packed form, and "\0GET" would equal "GET".
@@ -18,14 +18,14 @@ struct PackedCommandName: Equatable, Sendable {
             middle = middle << 8 | low >> 56
             low = low << 8 | UInt64(byte.uppercased)
         }
-        self.highBytes = high
-        self.middleBytes = middle
-        self.lowBytes = low
+        self.highWord = high
+        self.middleWord = middle
+        self.lowWord = low
     }
 
     /// A cheap hash for `CommandTable`. A multiplication is good enough, since clients can't choose the names in that table and so can't
     /// force collisions.
-    var commandTableHash: Int { Int(truncatingIfNeeded: ((lowBytes ^ middleBytes &* 31 ^ highBytes) &* 0x9E37_79B9_7F4A_7C15) >> 40) }
+    var commandTableHash: Int { Int(truncatingIfNeeded: ((lowWord ^ middleWord &* 31 ^ highWord) &* 0x9E37_79B9_7F4A_7C15) >> 40) }
 
     init?(_ name: String) {
         let packed = Array(name.utf8).withUnsafeBytes { PackedCommandName($0) }

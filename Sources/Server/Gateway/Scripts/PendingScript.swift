@@ -37,7 +37,7 @@ final class PendingScript {
     /// Splits the leader's reply to a transaction into one step for each queued request, from which the reply to `EXEC` is built. A step is
     /// either a result from the leader, or a request that the gateway still has to run. Returns nil if the leader has run all requests, or
     /// if its reply has the wrong number of items.
-    func transactionSteps(of answer: ProcedureReply) -> [QueuedTransaction.ExecStep]? {
+    func execSteps(of answer: ProcedureReply) -> [QueuedTransaction.ExecStep]? {
         guard let stepsAfterCommit, let items = EncodedReplies.items(of: answer.reply), items.count == stepsAfterCommit.count else {
             return nil
         }
@@ -46,11 +46,11 @@ final class PendingScript {
             messages[origin, default: []].append(publication)
         }
         return stepsAfterCommit.indices.map { index in
-            guard let published = messages[index] else { return stepsAfterCommit[index] ?? .reply(.written(items[index])) }
+            guard let published = messages[index] else { return stepsAfterCommit[index] ?? .reply(.encoded(items[index])) }
             // For a `PUBLISH`, discard the leader's reply, so that the gateway counts the receivers itself. The leader counted them before
             // a `SUBSCRIBE` in this same transaction took effect.
             let isPublish = procedure.requests[index].with { $0.isWord(0, "PUBLISH") || $0.isWord(0, "SPUBLISH") }
-            return isPublish ? .publication(published[0]) : .scriptResult(.written(items[index]), published)
+            return isPublish ? .publication(published[0]) : .scriptResult(.encoded(items[index]), published)
         }
     }
 }

@@ -16,15 +16,15 @@ final class ScriptCommandTable: ScriptCommandLookup {
     private let users: Users
     private let shared: WeakReference
     /// Records a call that the ACLs have denied. It is called on the thread that runs scripts.
-    private let logDenial: @Sendable (ACLDenial, _ user: String) -> Void
+    private let logACLDenial: @Sendable (ACLDenial, _ user: String) -> Void
 
     init(
         users: Users = .unrestricted, shared: SharedGatewayState? = nil,
-        logDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in }
+        logACLDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in }
     ) {
         self.users = users
         self.shared = WeakReference(state: shared)
-        self.logDenial = logDenial
+        self.logACLDenial = logACLDenial
     }
 
     func description(of name: UnsafeRawBufferPointer) -> CommandDescription? { CommandTable.find(name)?.description }
@@ -57,7 +57,7 @@ final class ScriptCommandTable: ScriptCommandLookup {
         // Deny every command if this node does not know the script's user. That can happen when its list of users is out of date.
         guard let user = users[name] else { return ACLDenial.command(command.name).error(for: name) }
         guard let denial = user.denial(of: command, arguments, in: database) else { return nil }
-        if logs { logDenial(denial, name) }
+        if logs { logACLDenial(denial, name) }
         return denial.error(for: name)
     }
 }
@@ -66,7 +66,7 @@ extension ScriptEngine {
     package func setACLUsers(
         _ users: Users, of shared: SharedGatewayState? = nil, denied: @escaping @Sendable (ACLDenial, _ user: String) -> Void
     ) {
-        use(ScriptCommandTable(users: users, shared: shared, logDenial: denied))
+        use(ScriptCommandTable(users: users, shared: shared, logACLDenial: denied))
     }
 
     package convenience init(

@@ -31,22 +31,24 @@ struct ClientRoleReporter {
 
     /// Whether this connection was told a role, primary or replica, that is no longer right. It then has to be closed, as Redis's Sentinel
     /// would do, because StackExchange.Redis asks for the role only on a new connection.
-    var isReportedRoleOutdated: Bool { client.sentinelState.wasToldNodeIsReplica.map { $0 != (reportedPrimaryAddress != nil) } ?? false }
+    var isReportedRoleOutdated: Bool {
+        client.roleReportingState.wasToldNodeIsReplica.map { $0 != (reportedPrimaryAddress != nil) } ?? false
+    }
 
     func acquireReplicaRoleLease(forStackExchangeRedis isStackExchange: Bool = false) {
         guard client.listenerKind == .sentinel else { return }
-        client.sentinelState.replicaRoleLeaseKeys.insert(replicaRoleLeaseKey(forStackExchangeRedis: isStackExchange))
+        client.roleReportingState.replicaRoleLeaseKeys.insert(replicaRoleLeaseKey(forStackExchangeRedis: isStackExchange))
         renewReplicaRoleLeases()
     }
 
     func renewReplicaRoleLeases() {
-        for audience in client.sentinelState.replicaRoleLeaseKeys {
+        for audience in client.roleReportingState.replicaRoleLeaseKeys {
             gateway.sentinelEmulation.updateState { $0.renewReplicaRoleLease(key: audience, forHost: clientHost) }
         }
     }
 
     func handleRoleCommand() -> Action {
-        guard client.listenerKind != .sentinel else { return .reply(SentinelPort.roleReply(gateway)) }
+        guard client.listenerKind != .sentinel else { return .reply(SentinelPortCommands.roleReply(gateway)) }
         return .asyncReply { reply in
             withReportedPrimaryAddress { primary in
                 guard let primary else { return reply(.array([.text("master"), .integer(0), .array([])])) }
@@ -61,7 +63,7 @@ struct ClientRoleReporter {
             // Recognize StackExchange.Redis by its request for `INFO replication`, a section that real Sentinels do not have. It sends no
             // library name to a Sentinel.
             if sections == ["replication"] { acquireReplicaRoleLease(forStackExchangeRedis: true) }
-            return .reply(.verbatim(SentinelPort.infoText(sections, client, gateway)))
+            return .reply(.verbatim(SentinelPortCommands.infoText(sections, client, gateway)))
         }
         return .asyncReply { reply in
             withReportedPrimaryAddress { primary in
@@ -94,7 +96,7 @@ struct ClientRoleReporter {
         }
         gateway.sentinelEmulation.whenNodeHasStarted {
             let primary = reportedPrimaryAddress
-            client.sentinelState.wasToldNodeIsReplica = primary != nil
+            client.roleReportingState.wasToldNodeIsReplica = primary != nil
             body(primary)
         }
     }

@@ -27,8 +27,8 @@ struct NodeHealth {
     private static let partitionDetectionWindow: TimeAmount = .seconds(2)
     private static let primaryGuessRotationInterval: TimeAmount = .seconds(2)
 
-    private(set) var ownReport: Report?
-    private var peerReports: [NodeID: Report] = [:]
+    private(set) var ownHealthReport: Report?
+    private var peerHealthReports: [NodeID: Report] = [:]
     /// The time since which each currently reachable peer has been reachable without interruption.
     private var peerReachableSince: [NodeID: NIODeadline] = [:]
     private var peerLastReachedAt: [NodeID: NIODeadline] = [:]
@@ -43,15 +43,17 @@ struct NodeHealth {
 
     /// Whether the link between two nodes seems to be broken: this node reaches a healthy node that is missing from some peer's health
     /// report.
-    var seesBrokenLinkBetweenNodes: Bool { peerReports.values.contains { !$0.servingNodes.isSuperset(of: ownReport?.servingNodes ?? []) } }
+    var seesBrokenLinkBetweenNodes: Bool {
+        peerHealthReports.values.contains { !$0.servingNodes.isSuperset(of: ownHealthReport?.servingNodes ?? []) }
+    }
 
-    var hasPeerWithUnreachableShards: Bool { peerReports.values.contains { $0.unreachableShardCount > 0 } }
+    var hasPeerWithUnreachableShards: Bool { peerHealthReports.values.contains { $0.unreachableShardCount > 0 } }
 
     private var isConnectedToMajority: Bool { consecutiveSamplesWithoutMajority ?? .max < 2 }
 
     /// Stores a peer's health report, and returns whether it differs from that peer's previous one.
     mutating func recordReportIfChanged(_ report: Report) -> Bool {
-        peerReports.updateValue(report, forKey: report.reportingNode) != report
+        peerHealthReports.updateValue(report, forKey: report.reportingNode) != report
     }
 
     /// Takes a new sample of what this node can reach, and returns which nodes are now fit to serve clients. A peer, or the majority,
@@ -59,12 +61,12 @@ struct NodeHealth {
     /// peer silent.
     mutating func updateClusterView(after seen: ReachabilitySample, now: NIODeadline) -> SentinelClusterView {
         recordReachablePeers(seen.reachablePeers, now: now)
-        let current = seen.reachablePeers.compactMap { peerReports[$0] }
-        let unreported = peerReachableSince.filter { peerReports[$0.key] == nil && now - $0.value >= Self.firstPeerReportTimeout }
+        let current = seen.reachablePeers.compactMap { peerHealthReports[$0] }
+        let unreported = peerReachableSince.filter { peerHealthReports[$0.key] == nil && now - $0.value >= Self.firstPeerReportTimeout }
             .map(\.key)
         let isInformed = current.count + unreported.count == seen.reachablePeers.count
         consecutiveSamplesWithoutMajority =
-            seen.reachesMajority && (isInformed || isConnectedToMajority) ? 0 : consecutiveSamplesWithoutMajority.map { $0 + 1 }
+            seen.canReachMajority && (isInformed || isConnectedToMajority) ? 0 : consecutiveSamplesWithoutMajority.map { $0 + 1 }
         majorityLostAt = isConnectedToMajority ? nil : majorityLostAt ?? now
         startedAt = startedAt ?? now
         // This node is worse off only if a healthy peer reaches more shards than it does. If a shard is down for all nodes, moving clients
@@ -73,9 +75,9 @@ struct NodeHealth {
             current.contains { $0.canReporterServeClients && $0.unreachableShardCount < seen.unreachableShardCount }
             ? reachesFewerShardsThanPeerSince ?? now : nil
 
-        var direct = Set<NodeID>(current.filter(\.canReporterServeClients).map(\.reportingNode) + (seen.reachesMajority ? unreported : []))
+        var direct = Set<NodeID>(current.filter(\.canReporterServeClients).map(\.reportingNode) + (seen.canReachMajority ? unreported : []))
         let vouched: [NodeID] = current.flatMap(\.servingNodes).filter {
-            $0 != seen.ownNode.id && peerReports[$0]?.canReporterServeClients != false
+            $0 != seen.ownNode.id && peerHealthReports[$0]?.canReporterServeClients != false
         }
         let peers = direct.union(vouched)
         if isConnectedToMajority, !seen.isNodeShuttingDown,
@@ -83,7 +85,7 @@ struct NodeHealth {
         {
             direct.insert(seen.ownNode.id)
         }
-        ownReport = Report(reportingNode: seen.ownNode.id, unreachableShardCount: seen.unreachableShardCount, servingNodes: direct)
+        ownHealthReport = Report(reportingNode: seen.ownNode.id, unreachableShardCount: seen.unreachableShardCount, servingNodes: direct)
         let serving = direct.union(peers).union(exchange(&servingPeersAtLastSample, with: peers))
         return SentinelClusterView(
             clusterName: seen.cluster.name, ownNode: seen.ownNode, nodes: seen.cluster.nodes, reachablePeers: seen.reachablePeers,
@@ -99,7 +101,7 @@ struct NodeHealth {
     private mutating func recordReachablePeers(_ reached: Set<NodeID>, now: NIODeadline) {
         for node in peerReachableSince.keys where !reached.contains(node) {
             peerReachableSince[node] = nil
-            peerReports[node] = nil
+            peerHealthReports[node] = nil
         }
         for node in reached {
             peerLastReachedAt[node] = now

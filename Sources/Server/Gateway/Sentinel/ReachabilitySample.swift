@@ -14,20 +14,20 @@ package struct ReachabilitySample: Sendable {
     let reachablePeers: Set<NodeID>
     /// Whether this node has recently heard from a majority of the nodes. Unlike `reachablePeers`, it does not require open connections, so
     /// a short reconnection does not change it.
-    let reachesMajority: Bool
+    let canReachMajority: Bool
     /// How many shards this node currently gets no answer from.
     let unreachableShardCount: Int
     let isNodeShuttingDown: Bool
 
     package init(
-        cluster: ClusterDescription, ownNode: NodeDescription, reachablePeers: Set<NodeID>, reachesMajority: Bool,
+        cluster: ClusterDescription, ownNode: NodeDescription, reachablePeers: Set<NodeID>, canReachMajority: Bool,
         unreachableShardCount: Int,
         isNodeShuttingDown: Bool
     ) {
         self.cluster = cluster
         self.ownNode = ownNode
         self.reachablePeers = reachablePeers
-        self.reachesMajority = reachesMajority
+        self.canReachMajority = canReachMajority
         self.unreachableShardCount = unreachableShardCount
         self.isNodeShuttingDown = isNodeShuttingDown
     }

@@ -14,7 +14,7 @@ package struct SentinelEmulation {
 
     package var canThisNodeServeClients: Bool { gateway.shared.sentinel.withLock { $0.view?.canOwnNodeServeClients ?? false } }
     /// Whether some peer has reported that it can't reach one of the shards.
-    package var hasPeerWithUnreachableShards: Bool { gateway.shared.sentinel.withLock { $0.health.hasPeerWithUnreachableShards } }
+    package var hasPeerWithUnreachableShards: Bool { gateway.shared.sentinel.withLock { $0.nodeHealth.hasPeerWithUnreachableShards } }
 
     /// Updates the Sentinel state with a new sample of the peers and shards that this node can reach. Every few seconds, it also renews the
     /// leases of client machines that have a Sentinel connection open (see `clientHostLeaseExpiries`). One event loop calls it
@@ -39,7 +39,7 @@ package struct SentinelEmulation {
 
     /// Assigns a primary to the client's machine if it has none, and returns the primary and replicas to show to the client. Returns nil
     /// just after the start, before this node has checked which peers it reaches.
-    func assignPrimaryIfNeeded(for client: ClientState, mayFailBack mayReturn: Bool = false) -> ClientTopology? {
+    func assignPrimaryIfNeeded(for client: ClientState, mayFailBack mayReturn: Bool = false) -> EmulatedTopology? {
         updateState { state in
             if let host = state.view?.clientHostAddress(of: client) { state.handlePrimaryLookup(from: host, mayFailBack: mayReturn) }
         }
@@ -48,10 +48,10 @@ package struct SentinelEmulation {
 
     /// Returns the primary and replicas to show to the client, without side effects: its machine is neither recorded as using Sentinel nor
     /// assigned a primary.
-    func currentTopology(for client: ClientState) -> ClientTopology? {
-        gateway.shared.sentinel.withLock { state -> ClientTopology? in
+    func currentTopology(for client: ClientState) -> EmulatedTopology? {
+        gateway.shared.sentinel.withLock { state -> EmulatedTopology? in
             guard let view = state.view else { return nil }
-            return ClientTopology(view, state.clientHosts[view.clientHostAddress(of: client)], for: client)
+            return EmulatedTopology(view, state.clientHosts[view.clientHostAddress(of: client)], for: client)
         }
     }
 

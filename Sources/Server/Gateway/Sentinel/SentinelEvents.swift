@@ -17,8 +17,8 @@ struct SentinelEvents: Sendable {
     /// one.
     func messages(for client: ClientState, _ assignment: PrimaryAssignment?) -> [Reply] {
         guard !viewBeforeChange.isOwnNodeStarting else { return [] }
-        let topology = ClientTopology(viewAfterChange, assignment, for: client)
-        var events: [Event] = outdatedPrimaries(for: client, assignment).map {
+        let topology = EmulatedTopology(viewAfterChange, assignment, for: client)
+        var events: [Event] = formerPrimariesOfClient(for: client, assignment).map {
             (
                 "+switch-master",
                 "\(viewAfterChange.clusterName) \(Self.hostAndPort(topology.member($0).clientAddress)) \(Self.hostAndPort(topology.primary.clientAddress))"
@@ -26,14 +26,14 @@ struct SentinelEvents: Sendable {
         }
         // Send `+sdown` and `-sdown` only on the Sentinel port. On the client port, applications that subscribe to `*` would get them too.
         if client.listenerKind == .sentinel {
-            events += topology.members(except: viewAfterChange.ownNode).flatMap { sdownEvents(of: $0, topology) }
+            events += topology.members(except: viewAfterChange.ownNode).flatMap { nodeDownOrUpEvents(of: $0, topology) }
         }
         return events.flatMap { messages(of: $0, for: client) }
     }
 
     /// Returns the nodes that the client may still be using as its primary, although they no longer are. Each is announced as the old
     /// address in a `+switch-master` event.
-    private func outdatedPrimaries(for client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
+    private func formerPrimariesOfClient(for client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
         // Announce nothing if this node has lost the majority and can't reach the client's primary. That primary may be working on the
         // other side of a partition. If it does fail, the nodes of the majority announce that.
         if viewAfterChange.isCutOffFromServingNodes, let node = assignment?.primaryNode, node != viewAfterChange.ownNode.id,
@@ -53,7 +53,7 @@ struct SentinelEvents: Sendable {
 
     /// Returns the `+sdown` event for a node that has stopped serving clients, or `-sdown` for one that has resumed, once as a replica and
     /// once as a Sentinel. These events make the Lettuce library refresh its lists of both.
-    private func sdownEvents(of member: ClientTopology.Member, _ topology: ClientTopology) -> [Event] {
+    private func nodeDownOrUpEvents(of member: EmulatedTopology.Member, _ topology: EmulatedTopology) -> [Event] {
         guard member.canServeClients != viewBeforeChange.servingNodes.contains(member.node.id) else { return [] }
         let channel = member.canServeClients ? "-sdown" : "+sdown"
         let primary = "@ \(viewAfterChange.clusterName) \(Self.hostAndPort(topology.primary.clientAddress))"

@@ -18,7 +18,7 @@ struct SentinelMessage {
     /// Parses a message from a peer. Any space-separated item that is malformed or of an unknown kind is skipped.
     init(_ bytes: [UInt8]) {
         for word in bytes.split(separator: UInt8(ascii: " ")) {
-            parseItem(word.split(separator: UInt8(ascii: ",")).map { String(decoding: $0.prefix(Self.fieldBytesMax), as: UTF8.self) })
+            parseAndAddItem(word.split(separator: UInt8(ascii: ",")).map { String(decoding: $0.prefix(Self.fieldBytesMax), as: UTF8.self) })
         }
     }
 
@@ -39,7 +39,7 @@ struct SentinelMessage {
         return Array(words.joined(separator: " ").utf8)
     }
 
-    private mutating func parseItem(_ fields: [String]) {
+    private mutating func parseAndAddItem(_ fields: [String]) {
         switch (fields.first, fields.count) {
         case (_, 1): clientHostPrimaries.append((fields[0], nil))
         case ("roles", 2): renewedLeaseKeys.append(fields[1])

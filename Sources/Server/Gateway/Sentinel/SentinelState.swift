@@ -41,7 +41,7 @@ struct SentinelState {
     /// on its current primary after a failover. A lease with any other key makes all nodes except the machine's primary present themselves
     /// to it as replicas (see `ClientRoleReporter`).
     private(set) var clientHostLeaseExpiries: [String: NIODeadline] = [:]
-    private(set) var health = NodeHealth()
+    private(set) var nodeHealth = NodeHealth()
     private var needsHealthReportBroadcast: Bool = false
     private var lastSampleSawBrokenLink: Bool = false
     private var nextHealthReportAt: NIODeadline = .distantPast
@@ -51,12 +51,12 @@ struct SentinelState {
     /// Takes a new sample of what this node can reach, replaces the failed primaries of client hosts, and queues messages for the peers.
     /// Returns true if it is time for open Sentinel connections to renew their hosts' leases.
     mutating func recordSampleReturningRenewalDue(_ seen: ReachabilitySample) -> Bool {
-        let formerReport = health.ownReport
-        let next = health.updateClusterView(after: seen, now: now)
+        let formerReport = nodeHealth.ownHealthReport
+        let next = nodeHealth.updateClusterView(after: seen, now: now)
         if !next.reachablePeers.isSubset(of: view?.reachablePeers ?? []) { needsFullStateBroadcast = true }
         // When a broken link between two other nodes is first detected, broadcast the whole state. This node forwards future updates
         // between those nodes, but they may have missed earlier ones.
-        if !exchange(&lastSampleSawBrokenLink, with: health.seesBrokenLinkBetweenNodes), lastSampleSawBrokenLink {
+        if !exchange(&lastSampleSawBrokenLink, with: nodeHealth.seesBrokenLinkBetweenNodes), lastSampleSawBrokenLink {
             needsFullStateBroadcast = true
         }
         if next != view { needsCheckForFailedPrimaries = true }
@@ -71,8 +71,10 @@ struct SentinelState {
         } else if isDue {
             removeExpiredLeases()
         }
-        if exchange(&needsHealthReportBroadcast, with: false) || isDue || needsFullStateBroadcast || health.ownReport != formerReport {
-            pendingNotifications.messageToPeers.healthReport = health.ownReport
+        if exchange(&needsHealthReportBroadcast, with: false) || isDue || needsFullStateBroadcast
+            || nodeHealth.ownHealthReport != formerReport
+        {
+            pendingNotifications.messageToPeers.healthReport = nodeHealth.ownHealthReport
         }
         if exchange(&needsFullStateBroadcast, with: false) {
             pendingNotifications.messageToPeers.clientHostPrimaries = clientHosts.entriesByHost.map { ($0.key, $0.value.primaryAssignment) }
@@ -84,8 +86,8 @@ struct SentinelState {
     mutating func handlePeerMessage(_ message: SentinelMessage) {
         // If the peer's health report has changed, resend this node's own report, which the peer may have discarded while the two were
         // disconnected.
-        if let report = message.healthReport, health.recordReportIfChanged(report) { needsHealthReportBroadcast = true }
-        let passesOn = health.seesBrokenLinkBetweenNodes
+        if let report = message.healthReport, nodeHealth.recordReportIfChanged(report) { needsHealthReportBroadcast = true }
+        let passesOn = nodeHealth.seesBrokenLinkBetweenNodes
         for (host, assignment) in message.clientHostPrimaries {
             clientHosts.updateEntry(host) { _ in }
             guard let assignment else { continue }

@@ -86,11 +86,11 @@ struct ClientDirectory {
         return count
     }
 
-    /// Disconnects the subscribers that should have received a message which was lost between nodes. Each element of `losses` has the
+    /// Disconnects the subscribers that should have received a message which was lost between nodes. Each element of `messageLosses` has the
     /// message's channel (nil if it could be any channel) and the time at which it was published.
-    mutating func disconnectSubscribers(afterLostMessages losses: [(Topic?, NIODeadline)]) {
+    mutating func disconnectSubscribers(afterLostMessages messageLosses: [(Topic?, NIODeadline)]) {
         var clients: Set<UInt64> = []
-        for (channel, time) in losses {
+        for (channel, time) in messageLosses {
             clients.formUnion(subscriptions.localSubscriberIDs(of: channel).filter { subscriptions.wasSubscriber($0, at: time) })
         }
         for client in clients.sorted() {

@@ -4,17 +4,17 @@ import Synchronization
 /// small size.
 final class ClientMemoryTotals: Sendable {
     /// The memory limit for replies. It counts the replies that clients have not read yet, and the estimated replies to commands in flight.
-    let replyLimit: NodeWideMemoryLimit
+    let replyMemoryLimit: NodeWideMemoryLimit
     /// The limit on requests that have been received, but can't be started yet.
-    let requestLimit: NodeWideMemoryLimit
+    let requestMemoryLimit: NodeWideMemoryLimit
     private let totalUnsentReplyBytesMax: Int
     private let incompleteRequestByteTotal = Atomic<Int>(0)
     private let unsentReplyByteTotal = Atomic<Int>(0)
 
     init(_ limits: GatewayLimits) {
         totalUnsentReplyBytesMax = limits.totalUnsentReplyBytesMax
-        replyLimit = NodeWideMemoryLimit(limits.totalUnsentReplyBytesMax / 3 * 2)
-        requestLimit = NodeWideMemoryLimit(limits.totalBufferedRequestBytesMax)
+        replyMemoryLimit = NodeWideMemoryLimit(limits.totalUnsentReplyBytesMax / 3 * 2)
+        requestMemoryLimit = NodeWideMemoryLimit(limits.totalBufferedRequestBytesMax)
     }
 
     var incompleteRequestBytes: Int { incompleteRequestByteTotal.load(ordering: .relaxed) }
@@ -24,7 +24,7 @@ final class ClientMemoryTotals: Sendable {
     /// two thirds of the node's limit, a client gets no more than the limit divided by the number of clients.
     func hasCapacityForReply(of byteCount: Int, clientBufferedBytes own: Int, clientCount clients: Int) -> Bool {
         let bytes = unsentReplyBytes + byteCount
-        return bytes <= replyLimit.bytesMax
+        return bytes <= replyMemoryLimit.bytesMax
             || bytes <= totalUnsentReplyBytesMax && own + byteCount <= totalUnsentReplyBytesMax / max(clients, 1)
     }
 
@@ -33,9 +33,10 @@ final class ClientMemoryTotals: Sendable {
     func updateAndCheckIfFreed(_ held: ClientMemoryUsage, replacing earlier: ClientMemoryUsage) -> Bool {
         incompleteRequestByteTotal.add(held.incompleteRequestBytes - earlier.incompleteRequestBytes, ordering: .relaxed)
         unsentReplyByteTotal.add(held.unsentReplyBytes - earlier.unsentReplyBytes, ordering: .relaxed)
-        let hasReplyCapacity = replyLimit.updateAndCheckIfFreed(
+        let hasReplyCapacity = replyMemoryLimit.updateAndCheckIfFreed(
             held.unsentReplyBytes + held.expectedReplyBytes, replacing: earlier.unsentReplyBytes + earlier.expectedReplyBytes)
-        return requestLimit.updateAndCheckIfFreed(held.bufferedRequestBytes, replacing: earlier.bufferedRequestBytes) || hasReplyCapacity
+        return requestMemoryLimit.updateAndCheckIfFreed(held.bufferedRequestBytes, replacing: earlier.bufferedRequestBytes)
+            || hasReplyCapacity
     }
 }
 

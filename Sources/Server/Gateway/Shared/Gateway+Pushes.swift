@@ -44,7 +44,7 @@ extension Gateway {
                 if !isRedirected, handler.waitingRequests.blockedCommand?.tryDeferInvalidation(of: keys, send: send) == true { return }
                 if isRedirected || handler.replies.pendingReplies.oldestSlotTrackingState?.tryDeferInvalidation(of: keys) != true { send() }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
-                handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .keyNames(of: keys)]))
+                handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .keyNamesReply(of: keys)]))
             }
         case .trackingRedirectBroken(let target, let id):
             guard let handler = handlersByClientID[id], handler.client?.protocolVersion == .resp3 else { return }
@@ -65,7 +65,9 @@ extension Gateway {
 
 extension Reply {
     /// The RESP3 push that invalidates these keys in a client's cache. Nil keys mean all keys.
-    static func invalidation(of keys: [Key]?) -> Reply { .push([.text("invalidate"), keyNames(of: keys)]) }
+    static func invalidation(of keys: [Key]?) -> Reply { .push([.text("invalidate"), keyNamesReply(of: keys)]) }
 
-    fileprivate static func keyNames(of keys: [Key]?) -> Reply { keys.map { .array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null }
+    fileprivate static func keyNamesReply(of keys: [Key]?) -> Reply {
+        keys.map { .array($0.map { .bulk(Database.name(of: $0)) }) } ?? .null
+    }
 }

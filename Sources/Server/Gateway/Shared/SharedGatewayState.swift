@@ -46,12 +46,12 @@ package final class SharedGatewayState: Sendable {
     let keyCounts = Mutex<KeyCounts>(KeyCounts())
     /// Whether the shards have ever reported a hash with expiring fields. From then on, `INFO` shows the number of such hashes.
     let hasSeenHashFieldTTLs = Atomic<Bool>(false)
-    let offersTLS = Atomic<Bool>(false)
+    let clientPortSupportsTLS = Atomic<Bool>(false)
     let trafficRate = Mutex<TrafficRate>(TrafficRate())
     /// The last timestamp that was given to a blocking command such as `BLPOP`, in microseconds. It is kept so that each one gets a unique
     /// timestamp.
     let lastBlockingStartMicroseconds = Mutex<Int64>(0)
-    let clientMemory: ClientMemoryTotals
+    let clientMemoryTotals: ClientMemoryTotals
     /// Parses long requests and encodes long replies. If it is nil, the event loops do that themselves.
     let worker: GatewayWorker?
 
@@ -68,6 +68,6 @@ package final class SharedGatewayState: Sendable {
                 clientsMax: limits.clientsMax, idleTimeoutSeconds: settings.idleTimeoutSeconds, trackedKeysMax: limits.trackedKeysMax,
                 keyspaceEvents: events))
         clients = Mutex(ClientDirectory(loopCount: loops.count))
-        clientMemory = ClientMemoryTotals(limits)
+        clientMemoryTotals = ClientMemoryTotals(limits)
     }
 }

@@ -20,7 +20,7 @@ extension Gateway {
         sendToMonitors(Self.monitorLine(of: arguments, in: client.database, from: client.remoteAddress))
     }
 
-    var procedureNotesToRequest: Procedure.Notes { hasMonitors ? [.run, .calls] : .run }
+    var procedureNotesToRequest: Procedure.RequestedNotes { hasMonitors ? [.run, .calls] : .run }
 
     func sendScriptCommandsToMonitors(from answer: ProcedureReply) {
         guard hasMonitors else { return }
@@ -35,11 +35,11 @@ extension Gateway {
 
     static func monitorLine(of arguments: Arguments, in database: Database, from source: String) -> String {
         // Long arguments are shortened as in the slow log.
-        let words = SlowLog.withoutSecrets(SlowLogRequestBuffer().storeTruncatedCopy(arguments).arguments).map(quoted)
+        let words = SlowLog.withoutSecrets(SlowLogRequestBuffer().storeTruncatedCopy(arguments).arguments).map(quotedAndEscaped)
         return "[\(database.number) \(source)] \(words.joined(separator: " "))"
     }
 
-    private static func quoted(_ bytes: [UInt8]) -> String {
+    private static func quotedAndEscaped(_ bytes: [UInt8]) -> String {
         var text = "\""
         for byte in bytes {
             switch byte {

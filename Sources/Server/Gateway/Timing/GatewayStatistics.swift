@@ -5,7 +5,7 @@ package import DecreeRouting
 package struct GatewayStatistics: Sendable {
     package let counters: GatewayCounters
     package let latencyMetrics: CommandLatencyMetrics
-    package let transactionCounts: TransactionCounts
+    package let transactionCounts: CrossShardTransactionCounts
     package let clientCount: Int
     package let clientsMax: Int
     /// The bytes buffered for requests that have only partly arrived, over all clients. Clients that buffer very little are not counted,
@@ -31,9 +31,9 @@ extension Gateway {
                     counters: sum.counters, latencyMetrics: sum.times, transactionCounts: sum.transactions,
                     clientCount: connectedClientCount,
                     clientsMax: options.clientsMax,
-                    partlyReceivedRequestBytes: shared.clientMemory.incompleteRequestBytes,
-                    queuedRequestBytes: shared.clientMemory.requestLimit.usedBytes,
-                    unsentReplyBytes: shared.clientMemory.unsentReplyBytes))
+                    partlyReceivedRequestBytes: shared.clientMemoryTotals.incompleteRequestBytes,
+                    queuedRequestBytes: shared.clientMemoryTotals.requestMemoryLimit.usedBytes,
+                    unsentReplyBytes: shared.clientMemoryTotals.unsentReplyBytes))
         }
     }
 }

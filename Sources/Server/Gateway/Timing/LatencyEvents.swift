@@ -14,10 +14,10 @@ struct LatencyEvents {
 
     /// The most recent samples, oldest first.
     private(set) var samples: [Sample] = []
-    private(set) var longestMilliseconds: Int64 = 0
+    private(set) var highestLatencyMilliseconds: Int64 = 0
 
     mutating func record(unixSecond second: Int64, latencyMilliseconds milliseconds: Int64) {
-        longestMilliseconds = max(longestMilliseconds, milliseconds)
+        highestLatencyMilliseconds = max(highestLatencyMilliseconds, milliseconds)
         guard samples.last?.unixSecond != second else {
             return samples[samples.count - 1].milliseconds = max(samples[samples.count - 1].milliseconds, milliseconds)
         }

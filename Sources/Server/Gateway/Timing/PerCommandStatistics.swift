@@ -5,10 +5,10 @@ import DecreeRESP
 /// How often each command was answered, how long that took, and with which errors: the sections `Commandstats` and `Errorstats` of `INFO`.
 struct PerCommandStatistics {
     private struct CallCounters {
-        var calls: UInt64 = 0
-        /// The calls that were rejected by ACLs or for lack of a login. `failedCalls` counts the calls with any other error.
-        var rejectedCalls: UInt64 = 0
-        var failedCalls: UInt64 = 0
+        var callCount: UInt64 = 0
+        /// The calls that were rejected by ACLs or for lack of a login. `failedCallCount` counts the calls with any other error.
+        var rejectedCallCount: UInt64 = 0
+        var failedCallCount: UInt64 = 0
         var totalLatencyNanoseconds: Int64 = 0
     }
 
@@ -37,7 +37,7 @@ struct PerCommandStatistics {
             countersByCommand += Array(repeating: CallCounters(), count: command + 1 - countersByCommand.count)
             latencyBuckets += Array(repeating: 0, count: countersByCommand.count * Self.bucketsPerCommand - latencyBuckets.count)
         }
-        countersByCommand[command].calls += count
+        countersByCommand[command].callCount += count
         countersByCommand[command].totalLatencyNanoseconds += nanoseconds
     }
 
@@ -52,9 +52,9 @@ struct PerCommandStatistics {
         guard let command else { return }
         addToCallCounters(latencyNanoseconds: 0, commandIndex: command, count: 0)
         if Self.rejectedCallErrorCodes.contains(where: { text.starts(with: $0.utf8) }) {
-            countersByCommand[command].rejectedCalls += 1
+            countersByCommand[command].rejectedCallCount += 1
         } else {
-            countersByCommand[command].failedCalls += 1
+            countersByCommand[command].failedCallCount += 1
         }
     }
 
@@ -67,9 +67,9 @@ struct PerCommandStatistics {
             other.latencyBuckets.count == other.countersByCommand.count * Self.bucketsPerCommand,
             "each command with totals has a full histogram")
         for (command, total) in other.countersByCommand.enumerated() {
-            addToCallCounters(latencyNanoseconds: total.totalLatencyNanoseconds, commandIndex: command, count: total.calls)
-            countersByCommand[command].rejectedCalls += total.rejectedCalls
-            countersByCommand[command].failedCalls += total.failedCalls
+            addToCallCounters(latencyNanoseconds: total.totalLatencyNanoseconds, commandIndex: command, count: total.callCount)
+            countersByCommand[command].rejectedCallCount += total.rejectedCallCount
+            countersByCommand[command].failedCallCount += total.failedCallCount
         }
         for (index, count) in other.latencyBuckets.enumerated() { latencyBuckets[index] += count }
         errorCountsByCode.merge(other.errorCountsByCode, uniquingKeysWith: +)
@@ -84,7 +84,7 @@ struct PerCommandStatistics {
                 let isNamed: Bool =
                     names.isEmpty || names.contains(command.name) || names.contains(String(command.name.prefix { $0 != "|" }))
                 guard isNamed, countersByCommand.indices.contains(command.statisticsIndex),
-                    countersByCommand[command.statisticsIndex].calls > 0
+                    countersByCommand[command.statisticsIndex].callCount > 0
                 else { return [] }
                 var sum: Int64 = 0
                 var steps: [Reply] = []
@@ -101,7 +101,8 @@ struct PerCommandStatistics {
     /// The fields of the `Latencystats` section of `INFO`: the latency percentiles of each command that has been called.
     var latencyStatsInfoFields: [(String, String)] {
         CommandTable.allWithSubcommands.compactMap { command in
-            guard countersByCommand.indices.contains(command.statisticsIndex), countersByCommand[command.statisticsIndex].calls > 0 else {
+            guard countersByCommand.indices.contains(command.statisticsIndex), countersByCommand[command.statisticsIndex].callCount > 0
+            else {
                 return nil
             }
             func text(_ share: Double) -> String {
@@ -114,7 +115,7 @@ struct PerCommandStatistics {
     /// Returns a percentile of the command's latency: the time within which the fraction `share` of its calls was answered. The value is
     /// interpolated within its bucket.
     private func latencyPercentileMicroseconds(fraction share: Double, command: Int) -> Double {
-        var rank = share * Double(countersByCommand[command].calls)
+        var rank = share * Double(countersByCommand[command].callCount)
         for power in 0..<Self.bucketsPerCommand {
             let count = Double(latencyBuckets[command * Self.bucketsPerCommand + power])
             let upperBound = 1 << power
@@ -127,14 +128,15 @@ struct PerCommandStatistics {
     /// The fields of the `Commandstats` section of `INFO`: one for each command that has been answered, as in Redis.
     var commandStatsInfoFields: [(String, String)] {
         CommandTable.allWithSubcommands.compactMap { command in
-            guard countersByCommand.indices.contains(command.statisticsIndex), countersByCommand[command.statisticsIndex].calls > 0 else {
+            guard countersByCommand.indices.contains(command.statisticsIndex), countersByCommand[command.statisticsIndex].callCount > 0
+            else {
                 return nil
             }
             let total = countersByCommand[command.statisticsIndex]
             let microseconds = total.totalLatencyNanoseconds / 1000
-            let average = (Double(microseconds) / Double(total.calls)).text(decimals: 2)
-            let errors = "rejected_calls=\(total.rejectedCalls),failed_calls=\(total.failedCalls)"
-            return ("cmdstat_\(command.name)", "calls=\(total.calls),usec=\(microseconds),usec_per_call=\(average),\(errors)")
+            let average = (Double(microseconds) / Double(total.callCount)).text(decimals: 2)
+            let errors = "rejected_calls=\(total.rejectedCallCount),failed_calls=\(total.failedCallCount)"
+            return ("cmdstat_\(command.name)", "calls=\(total.callCount),usec=\(microseconds),usec_per_call=\(average),\(errors)")
         }
     }
 }

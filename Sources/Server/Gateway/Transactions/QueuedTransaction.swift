@@ -61,7 +61,7 @@ struct QueuedTransaction {
 
     init(in database: Database) { self.databaseForNextRequest = database }
 
-    mutating func recordScriptLoad(source: Bytes) { if !isAborted { loadedScriptsByHash[SHA1.hexadecimal(source)] = source } }
+    mutating func recordScriptLoad(source: Bytes) { if !isAborted { loadedScriptsByHash[SHA1.hexDigest(source)] = source } }
 
     mutating func append(_ request: ProcedureRequest, sentAs sent: CopiedArguments) {
         append(request.arguments, sentAs: sent, keys: request.keys, isScript: true)

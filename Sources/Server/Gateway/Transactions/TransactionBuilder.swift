@@ -53,7 +53,7 @@ struct TransactionBuilder {
             try checkEveryKeyBelongsToAShard(request.keys)
             client.transaction?.append(request, sentAs: copy)
         case .callFunction?:
-            let keys = try FunctionCommands.fcallKeys(arguments, client, gateway)
+            let keys = try FunctionCommands.fcallStorageKeys(arguments, client, gateway)
             try checkEveryKeyBelongsToAShard(keys)
             client.transaction?.append(copy, keys: keys, isScript: true)
         case .select?:
@@ -75,7 +75,7 @@ struct TransactionBuilder {
         } else if let keys = parsed.flatMap({ gateway.keysIfMustRunAsProcedure($0, isInTransaction: true) }) {
             try checkEveryKeyBelongsToAShard(keys)
             client.transaction?.append(copy, keys: keys, isScript: true)
-        } else if case .command(let command, _) = try execStep(command, arguments, parsed) {
+        } else if case .command(let command, _) = try makeExecStep(command, arguments, parsed) {
             try checkEveryKeyBelongsToAShard(command.keys.all)
             client.transaction?.append(copy, keys: command.keys.all)
             client.transaction?.parsedCommandByteCount += command.byteCount
@@ -117,12 +117,12 @@ struct TransactionBuilder {
         }
     }
 
-    func execStep(_ request: QueuedTransaction.Request) -> QueuedTransaction.ExecStep {
+    func makeExecStep(_ request: QueuedTransaction.Request) -> QueuedTransaction.ExecStep {
         if let error = request.argumentError { return .reply(.error(error.text)) }
         return request.arguments.with { arguments in
             do throws(RequestError) {
                 guard let command = try CommandTable.command(of: arguments) else { return .reply(.error("ERR unknown command")) }
-                return try execStep(command, arguments, try parse(command, arguments, in: request.database))
+                return try makeExecStep(command, arguments, try parse(command, arguments, in: request.database))
             } catch {
                 return .reply(.error(error.text))
             }
@@ -136,7 +136,7 @@ struct TransactionBuilder {
         return try gateway.parse(data, arguments, in: database)
     }
 
-    private func execStep(
+    private func makeExecStep(
         _ command: CommandSpecification, _ arguments: Arguments, _ parsed: ParsedCommand?
     ) throws(RequestError) -> QueuedTransaction.ExecStep {
         if let (command, form) = parsed?.command { return .command(command, form) }

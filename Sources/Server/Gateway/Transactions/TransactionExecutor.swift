@@ -15,7 +15,7 @@ struct TransactionExecutor {
 
     func watch(_ keys: [[UInt8]], _ dispatcher: ActionDispatcher) -> ActionDispatcher.DispatchResult {
         // Later commands wait for `WATCH`. Otherwise a later read could return a value that is older than the version that `WATCH` records.
-        dispatcher.beginCommand(.barrier, as: .read, .ok) { sequence in
+        dispatcher.reserveReplySlotAndStart(.barrier, as: .read, .ok) { sequence in
             let client = dispatcher.client
             let number = client.watchGeneration
             gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [handler] reply in
@@ -34,7 +34,7 @@ struct TransactionExecutor {
         guard let interpreter = handler.interpreter else { return .closeAfterReplies }
         let client = dispatcher.client
         let steps: [QueuedTransaction.ExecStep] =
-            queued.mustRunAsProcedure ? [] : queued.requests.map(interpreter.transactionBuilder.execStep)
+            queued.mustRunAsProcedure ? [] : queued.requests.map(interpreter.transactionBuilder.makeExecStep)
         let commands = steps.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let concernsAllShards = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
         // The leader runs the transaction like a script (as a procedure) if it contains scripts. It also does so if the transaction reads
@@ -46,22 +46,22 @@ struct TransactionExecutor {
         let isPlain = !steps.contains(where: \.runsAfterCommit)
         let watched = client.watchedKeyVersions
         var keys: [Key] { queued.keys + watched.map(\.key) }
-        let isLogged = writes || (isPlain && handler.sender.shouldSendReadThroughLog(of: keys))
+        let isLogged = writes || (isPlain && handler.commandSender.shouldSendReadThroughLog(of: keys))
         // A transaction that subscribes waits for all earlier commands. Otherwise a RESP2 client could mistake a published message for the
         // reply to one of them.
         let mustWait: Bool =
             concernsAllShards || queued.hasSubscribeCommand || (!isPlain && (!writes || handler.pipelineOrder.hasHeldBackPublish))
         var kind: PipelineOrder.OrderingClass =
-            mustWait ? .barrier : isLogged ? dispatcher.pipelineOrdering(ofWrite: .several(keys), commands) : .query
+            mustWait ? .barrier : isLogged ? dispatcher.orderingClass(ofWrite: .several(keys), commands) : .query
         // Cross-shard transactions can complete out of order. So if this transaction has steps to run after its commit, such as `PUBLISH`
         // or `SELECT`, it must not overlap with other commands.
         if kind == .crossShardWrite, !isPlain { kind = .barrier }
-        return dispatcher.beginCommand(kind, as: kind != .barrier && !writes ? .read : .write, .transaction) { sequence in
-            if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }
-            client.unwatch()
+        return dispatcher.reserveReplySlotAndStart(kind, as: kind != .barrier && !writes ? .read : .write, .transaction) { sequence in
+            if queued.hasSubscribeCommand { handler.replies.holdBackPushes(until: sequence) }
+            client.clearWatchedKeys()
             // Hold back later requests until this transaction's keyless commands, such as `SELECT`, have run after the commit. A later
             // `MULTI` or `SELECT` takes effect immediately, and would overtake them.
-            if steps.contains(where: \.isKeylessCommand) { handler.replies.holdRequests(until: sequence) }
+            if steps.contains(where: \.isKeylessCommand) { handler.replies.holdBackRequests(until: sequence) }
             let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {
                 let read = interpreter.transactionBuilder.keysRead(by: queued)
@@ -69,12 +69,12 @@ struct TransactionExecutor {
                     CommandTrackingState(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
             }
             guard !commands.isEmpty || !watched.isEmpty else {
-                return transactionCompleted(sequence, .outcome(.transaction([])), of: steps, isQuery: true)
+                return handleTransactionReply(sequence, .outcome(.transaction([])), of: steps, isQuery: true)
             }
             if isLogged, !writes { handler.pipelineOrder.spendLoggedReadCredit() }
             let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
-            handler.sender.execute(.command(command), sequence) {
-                transactionCompleted(sequence, writes ? $0 : $0.withIndeterminateAsUnavailable, of: steps, isQuery: !writes)
+            handler.commandSender.execute(.command(command), sequence) {
+                handleTransactionReply(sequence, writes ? $0 : $0.withIndeterminateAsUnavailable, of: steps, isQuery: !writes)
             }
         }
     }
@@ -92,23 +92,23 @@ struct TransactionExecutor {
             replyVersion: UInt8(client.protocolVersion.rawValue),
             keys: isLocal ? queued.keys.prefix(1) + client.watchedKeyVersions.map(\.key) : keys, user: client.userNameForACLChecks)
         let mustWait = queued.hasSubscribeCommand || gateway.service.shardCount > 1 && queued.hasKeyspaceWideCommand
-        return dispatcher.beginCommand(
-            mustWait ? .barrier : dispatcher.pipelineOrdering(of: procedure), as: queued.mustRunAsProcedure ? .script : .write, .transaction
+        return dispatcher.reserveReplySlotAndStart(
+            mustWait ? .barrier : dispatcher.orderingClass(of: procedure), as: queued.mustRunAsProcedure ? .script : .write, .transaction
         ) { sequence in
-            if queued.hasSubscribeCommand { handler.replies.holdPushes(until: sequence) }
-            client.unwatch()
+            if queued.hasSubscribeCommand { handler.replies.holdBackPushes(until: sequence) }
+            client.clearWatchedKeys()
             let hasGatewaySteps = own.contains { $0 != nil }
-            if hasGatewaySteps { handler.replies.holdRequests(until: sequence) }
+            if hasGatewaySteps { handler.replies.holdBackRequests(until: sequence) }
             dispatcher.run(PendingScript(procedure, sequence, stepsAfterCommit: hasGatewaySteps ? own : nil))
         }
     }
 
-    func transactionCompleted(_ sequence: Int, _ reply: ServiceReply, of steps: [QueuedTransaction.ExecStep], isQuery: Bool) {
+    func handleTransactionReply(_ sequence: Int, _ reply: ServiceReply, of steps: [QueuedTransaction.ExecStep], isQuery: Bool) {
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter = handler.interpreter else {
             return handler.commandCompleted(sequence, reply, isQuery: isQuery)
         }
         let wasHolding = handler.replies.holdPushesAndGetWasHolding()
-        defer { if !wasHolding { handler.replies.releasePushes() } }
+        defer { if !wasHolding { handler.replies.releaseHeldPushes() } }
         var missing: [(index: Int, reply: DeferredReply)] = []
         // The requests without keys run now, after the commit.
         let replies: [QueuedCommandReply] = steps.indices.map { index -> QueuedCommandReply in

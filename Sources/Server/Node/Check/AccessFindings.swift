@@ -64,7 +64,7 @@ struct AccessFindings {
         let clients: String? = encryption.refusalByClients(at: node.client.host).map {
             "clients refuse the certificate of \(node.name): \($0)"
         }
-        let end = min(encryption.expiry.own, encryption.expiry.authority ?? .distantFuture).formatted(.iso8601)
+        let end = min(encryption.expiry.nodeCertificate, encryption.expiry.authority ?? .distantFuture).formatted(.iso8601)
         return [.intact("the certificate of \(node.name) is from the authority, and is valid until \(end)")]
             + (expiry + [clients].compactMap(\.self)).map(CheckFinding.note)
     }

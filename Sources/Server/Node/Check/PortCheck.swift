@@ -25,7 +25,7 @@ package enum PortCheck {
     static func problem(of node: NodeDescription, _ settings: ClusterSettings) -> String? {
         for (role, address, networkProtocol) in neededPorts(of: node, settings) {
             guard let reason = problem(with: address, networkProtocol) else { continue }
-            let state = reason == Listening.reason(EADDRINUSE) ? "is in use by another process" : "can't be opened: \(reason)"
+            let state = reason == SocketListeners.reason(EADDRINUSE) ? "is in use by another process" : "can't be opened: \(reason)"
             return "\(role) port \(address) \(state)" + (role == "peer" ? " (\(networkProtocol.rawValue))" : "")
         }
         return node.socket.flatMap { problem(with: $0) }
@@ -49,13 +49,14 @@ package enum PortCheck {
         let addresses: [SocketAddress]
         do throws(LookupProblem) { addresses = try NameLookup.blocking(address) } catch { return "\(error)" }
         // A node binds UDP to the first address of a name, and TCP to all of its local addresses.
-        let codes = addresses.prefix(networkProtocol == .udp ? 1 : addresses.count).map { result(ofBinding: $0, networkProtocol) }
-        let code = codes.first { $0 != 0 && !Listening.isAddressMissing($0) } ?? (codes.contains(0) ? 0 : codes.first ?? EADDRNOTAVAIL)
-        return code == 0 ? nil : Listening.reason(code)
+        let codes = addresses.prefix(networkProtocol == .udp ? 1 : addresses.count).map { errorCode(ofBinding: $0, networkProtocol) }
+        let code =
+            codes.first { $0 != 0 && !SocketListeners.isAddressMissing($0) } ?? (codes.contains(0) ? 0 : codes.first ?? EADDRNOTAVAIL)
+        return code == 0 ? nil : SocketListeners.reason(code)
     }
 
     /// Returns 0 on success, or else `errno`.
-    private static func result(ofBinding address: SocketAddress, _ networkProtocol: NetworkProtocol) -> Int32 {
+    private static func errorCode(ofBinding address: SocketAddress, _ networkProtocol: NetworkProtocol) -> Int32 {
         let type = networkProtocol == .tcp ? SOCK_STREAM : SOCK_DGRAM
         let family: Int32 = if case .v6 = address { AF_INET6 } else { AF_INET }
         let socket = socket(family, Int32(type.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)

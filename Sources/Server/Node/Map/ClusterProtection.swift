@@ -11,7 +11,7 @@ package struct ClusterProtection: Codable, Hashable, Sendable {
 
     /// Returns the record with `node` marked as protected. Protection comes into force once a majority of `all` is protected, so a rolling
     /// change that adds users takes at most a minority out of service.
-    package func adding(_ node: String, of all: [String]) -> ClusterProtection {
+    package func markingProtected(_ node: String, of all: [String]) -> ClusterProtection {
         guard !nodes.contains(node) else { return self }
         var next = self
         next.nodes = (nodes + [node]).sorted()

@@ -24,12 +24,12 @@ struct DirectoryClaim: Sendable {
 
     private static let retryMilliseconds: ClosedRange<Int> = 20...1000
     /// Placeholder ID for the directory that a node had before the cluster was upgraded or restored.
-    private static let unknownID: String = "unknown"
+    private static let preexistingDirectoryID: String = "unknown"
 
     /// Gives a new directory its ID, before its replicas run. So a directory with log entries but no ID was upgraded or restored.
     static func createID(in directory: String, ifNewBy ledgers: [LedgerState]?) throws(ExitFailure) {
         guard ledgers?.allSatisfy({ $0.chosenUpTo == .none }) == true else { return }
-        _ = try ownID(in: directory)
+        _ = try readOrCreateID(in: directory)
     }
 
     /// Returns once the map records this directory, or the task is cancelled.
@@ -42,7 +42,7 @@ struct DirectoryClaim: Sendable {
         while true {
             do throws(ExitFailure) {
                 // Store the map's identity first, so that no shard starts in a directory without that identity.
-                if !hasIdentity { hasIdentity = try await identity.synchronizeWithMap(among: peers(), runtime) }
+                if !hasIdentity { hasIdentity = try await identity.synchronizeWithMap(among: peerIDs(), runtime) }
                 if hasIdentity, try await tryClaim(predatesDirectoryID: predatesDirectoryID) {
                     return await runtime.clusterMapBecameKnown(isDirectoryClaimed: true)
                 }
@@ -57,11 +57,11 @@ struct DirectoryClaim: Sendable {
         }
     }
 
-    private func peers() async -> [NodeID] { await currentCluster().nodes.map(\.id).filter { $0 != node.id } }
+    private func peerIDs() async -> [NodeID] { await currentCluster().nodes.map(\.id).filter { $0 != node.id } }
 
     /// Records this directory unconditionally, because the operator has given up the node's previous one.
     func replaceClaim() async throws(ExitFailure) {
-        try await MapTable(runtime).setDirectory(try Self.ownID(in: directory), of: node.id)
+        try await MapTable(runtime).setDirectory(try Self.readOrCreateID(in: directory), of: node.id)
         log.warning("the former directory is given up: shards that only it had begin again without their keys")
         await runtime.clusterMapBecameKnown(isDirectoryClaimed: true)
     }
@@ -70,9 +70,9 @@ struct DirectoryClaim: Sendable {
         let table = MapTable(runtime)
         // This cluster predates directory IDs, so the other nodes have directories too. Record that, in case one comes back empty.
         for other in cluster.nodes where predatesDirectoryID && other.id != node.id {
-            _ = try await table.claimDirectory(Self.unknownID, of: other.id)
+            _ = try await table.claimDirectory(Self.preexistingDirectoryID, of: other.id)
         }
-        let own = try Self.ownID(in: directory)
+        let own = try Self.readOrCreateID(in: directory)
         let recorded = try await table.directory(of: node.id)
         if recorded == own { return true }
         guard let status = try? await runtime.report().get().status else { return false }
@@ -113,7 +113,7 @@ struct DirectoryClaim: Sendable {
     private static func path(in directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/directory-id" }
 
     /// Reads or creates the directory's ID. The ID is durable before the map records it.
-    private static func ownID(in directory: String) throws(ExitFailure) -> String {
+    private static func readOrCreateID(in directory: String) throws(ExitFailure) -> String {
         let path = path(in: directory)
         if !FileLookup.mayExist(path) { try OutputFile.write(hexadecimal(UInt64.random(in: .min ... .max)) + "\n", to: path) }
         do { return String(try FileText.read(path).prefix(16)) } catch { throw .inputOutput("\(error)") }

@@ -4,7 +4,7 @@ package import DecreeSharding
 
 /// What a node does with a map that it has polled or been sent.
 package enum MapUpdate {
-    /// The map is newer than the node's copy. The node stores it and runs with it, unless `MapAdoption.check` refuses.
+    /// The map is newer than the node's copy. The node stores it and runs with it, unless `MapAdoption.checkTransition` refuses.
     case adopt
     /// The node only stores the map, since it is at its first epoch, and such a map never overrides a node's cluster file.
     case store
@@ -34,8 +34,8 @@ package struct MapAdoption: Sendable {
         case prepare
         /// Call `ShardHost.addReplica` on any event loop. If that is refused, go on with the next step.
         case addReplica(ordinal: Int)
-        /// Call `ShardHost.route` on every event loop.
-        case route
+        /// Call `ShardHost.routeToNewShards` on every event loop.
+        case routeToNewShards
     }
 
     package let groups: NodeGroups
@@ -50,12 +50,13 @@ package struct MapAdoption: Sendable {
         let first = cluster.settings.replacement == .automatic ? 0 : former.all.count
         let added = (first..<next.all.count).filter { !next.isRemoved($0) && cluster.nodes(of: next.all[$0]).contains(node) }
         groups = next
-        steps = [.prepare] + added.map(Step.addReplica) + [.route]
+        steps = [.prepare] + added.map(Step.addReplica) + [.routeToNewShards]
     }
 
     /// Throws if a running node can't go from `former` to `next`. Returns the node as `next` describes it.
     @discardableResult
-    package static func check(from former: ClusterDescription, to next: ClusterDescription, at node: NodeDescription) throws(ExitFailure)
+    package static func checkTransition(from former: ClusterDescription, to next: ClusterDescription, at node: NodeDescription)
+        throws(ExitFailure)
         -> NodeDescription
     {
         if let blocker = former.blocker(to: next) { throw .configuration(blocker) }

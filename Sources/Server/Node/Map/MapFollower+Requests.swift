@@ -10,7 +10,7 @@ import DecreeStorage
 import NIOCore
 
 extension MapFollower {
-    func reply(to request: NodeRequest) async -> AdministrationReply {
+    func reply(to request: NodeAdminRequest) async -> AdministrationReply {
         do throws(ExitFailure) {
             switch request {
             case .clusterMapCommand(let arguments):
@@ -55,7 +55,7 @@ extension MapFollower {
         switch (verb, arguments.count) {
         case (nil, 0): return .encodedResult(Array(JSONText.of(try await readCurrentMap()).utf8))
         case ("CHECK", 1): return .encodedResult(Array(try await effect(of: try ParsedFile(text: arguments[0])).rawValue.utf8))
-        case ("SET", 2): try await set(try ClusterMap(json: arguments[1]), atEpoch: arguments[0])
+        case ("SET", 2): try await compareAndSetMap(try ClusterMap(json: arguments[1]), atEpoch: arguments[0])
         case ("TAKE", 1): try await applyMap(try ClusterMap(json: arguments[0]))
         case ("TAKE", 2): return try await adoptMapAndFile(try ClusterMap(json: arguments[0]), try ParsedFile(text: arguments[1]))
         case ("FINISH", 1):
@@ -78,7 +78,7 @@ extension MapFollower {
     private func checkedConfiguration(for sent: ParsedFile) async throws(ExitFailure) -> NodeConfiguration {
         let next = try configuration.changed(to: sent)
         try await checkAccess(of: next)
-        try await requireUsers(for: next)
+        try await checkNotOpenToAll(for: next)
         return next
     }
 
@@ -88,7 +88,7 @@ extension MapFollower {
         return next.rows == configuration.rows ? .same : .live
     }
 
-    private func set(_ map: ClusterMap, atEpoch expected: String) async throws(ExitFailure) {
+    private func compareAndSetMap(_ map: ClusterMap, atEpoch expected: String) async throws(ExitFailure) {
         try await users.checkClientsAreAdmitted()
         let former = try await readCurrentMap()
         // The answer to an earlier attempt may have been lost.
@@ -134,11 +134,11 @@ extension MapFollower {
             throw .configuration("this node has no replica of such a shard: see decree status for those that have")
         }
         let sample: [(key: [UInt8], byteCount: Double)]
-        do throws(StorageError) { sample = try TableSample.sampleKeys(inReplica: path) } catch { throw ExitFailure(error) }
+        do throws(StorageError) { sample = try KeySampler.sampleKeys(inReplica: path) } catch { throw ExitFailure(error) }
         let keys = sample.map { (key: Database.name(of: $0.key), byteCount: $0.byteCount) }.filter { shard.keys.contains($0.key) }
-        guard let middle = cluster.settings.families.middle(of: keys) else {
+        guard let balancedSplitKey = cluster.settings.families.balancedSplitKey(of: keys) else {
             throw .configuration("\(name) has no middle: its table's file has fewer than two keys or families of keys")
         }
-        return middle
+        return balancedSplitKey
     }
 }

@@ -14,9 +14,9 @@ actor MapFollower {
     let users: NodeUsers
     /// Stops or restarts the node's process. Nil for an embedded node.
     let control: ProcessControl?
-    let parts: NodeContext
+    let context: NodeContext
     let runtime: NodeRuntimeHandle
-    private var port: MonitoringPort?
+    private var monitoringPort: MonitoringPort?
     private var leftovers: LeftoverReplicas
     private var adoptionFailure: String?
     private var publishedMapStatus: StatusDocument.Map?
@@ -26,27 +26,27 @@ actor MapFollower {
     private var directoryClaimTask: Task<Void, Never>?
 
     init(
-        _ configuration: NodeConfiguration, _ parts: NodeContext, _ runtime: NodeRuntimeHandle, users: NodeUsers,
+        _ configuration: NodeConfiguration, _ context: NodeContext, _ runtime: NodeRuntimeHandle, users: NodeUsers,
         leftovers: LeftoverReplicas,
         control: ProcessControl?
     ) {
         self.configuration = configuration
-        self.parts = parts
+        self.context = context
         self.users = users
         self.leftovers = leftovers
         self.runtime = runtime
         self.control = control
         table = MapTable(runtime)
-        port = MonitoringPort(configuration, parts, runtime)
+        monitoringPort = MonitoringPort(configuration, context, runtime)
     }
 
     /// The cluster as of the node's start. Its settings apply until a restart.
-    var clusterAtStartup: ClusterDescription { parts.groups.cluster }
+    var clusterAtStartup: ClusterDescription { context.groups.cluster }
     var knowsMap: Bool { directoryClaimTask != nil }
     var claim: DirectoryClaim {
         DirectoryClaim(
-            directory: configuration.directory, node: parts.node, cluster: configuration.cluster,
-            currentCluster: { await self.configuration.cluster }, identity: parts.mapIdentity, runtime: runtime, log: parts.log)
+            directory: configuration.directory, node: context.node, cluster: configuration.cluster,
+            currentCluster: { await self.configuration.cluster }, identity: context.mapIdentity, runtime: runtime, log: context.log)
     }
     var epoch: Int { configuration.copy?.map.epoch ?? 0 }
 
@@ -54,8 +54,8 @@ actor MapFollower {
     func run() async {
         rebaseAppliedEdits()
         await publishMapStatus()
-        for await event in parts.requests.events {
-            let isOver = parts.requests.isFinished || isStopRequested
+        for await event in context.requests.events {
+            let isOver = context.requests.isFinished || isStopRequested
             switch event {
             case .mapPolled(let map):
                 if !isOver { await mapPolled(map) }
@@ -71,13 +71,13 @@ actor MapFollower {
                 guard !isOver, let file = try? ParsedFile(path: configuration.path) else { break }
                 await runtime.publish(clusterFileText: file.redactedText(with: configuration.rows))
             case .request(let request, let answer):
-                let reply = isOver ? MapFollowerQueue.busy : await reply(to: request)
+                let reply = isOver ? MapFollowerQueue.busyReply : await reply(to: request)
                 await publishMapStatus()
                 answer(reply)
             }
         }
         directoryClaimTask?.cancel()
-        await port?.stop()
+        await monitoringPort?.stop()
     }
 
     /// Adopts or stores `map`. Ignores a map that is not newer than the node's copy.
@@ -86,7 +86,7 @@ actor MapFollower {
         case .adopt:
             let next = try configuration.changed(to: map.rows)
             try await adopt(next, map: map)
-            parts.log.notice("runs with epoch \(map.epoch) of the map")
+            context.log.notice("runs with epoch \(map.epoch) of the map")
         case .store: try storeMapCopy(MapCopy(map: map, file: configuration.file.rows))
         case .markChangeFinished:
             guard var copy = configuration.copy else { break }
@@ -95,7 +95,7 @@ actor MapFollower {
         case .ignore: break
         }
         let lack = await allowEmptyShardsToStart(after: map)
-        if let lack, lack != adoptionFailure { parts.log.error("\(lack)") }
+        if let lack, lack != adoptionFailure { context.log.error("\(lack)") }
         if map.epoch == epoch { adoptionFailure = lack }
         await users.shardsBecameKnown()
     }
@@ -115,7 +115,7 @@ actor MapFollower {
     func adopt(_ changed: NodeConfiguration, map: ClusterMap? = nil, edit: ParsedFile? = nil) async throws(ExitFailure) {
         var next = changed
         let former = configuration.node
-        try await requireUsers(for: next)
+        try await checkNotOpenToAll(for: next)
         do throws(ExitFailure) {
             // Move the ports first, so that the node stores only a configuration that it can start with. Write the files before adding any
             // replica, so that a restart knows the replica's shard.
@@ -135,17 +135,17 @@ actor MapFollower {
         let cluster = next.cluster.withSettings(of: clusterAtStartup)
         await runtime.use(cluster, clusterFileText: next.redactedText)
         await users.use(cluster)
-        if former != next.node, let warning = cluster.unauthenticatedPeerWarning(of: [next.node]) { parts.log.warning("\(warning)") }
+        if former != next.node, let warning = cluster.unauthenticatedPeerWarning(of: [next.node]) { context.log.warning("\(warning)") }
         if former.http.map(former.listenAddress) != next.node.http.map(next.node.listenAddress) {
-            await port?.stop()
-            port = MonitoringPort(next, parts, runtime)
+            await monitoringPort?.stop()
+            monitoringPort = MonitoringPort(next, context, runtime)
         }
-        port?.use(cluster)
+        monitoringPort?.use(cluster)
     }
 
     /// Throws if the addresses of `next` would be open to everybody. It ignores the `tls` setting of `next`, since the ports are rebound
     /// immediately, and TLS takes effect only after a restart.
-    func requireUsers(for next: NodeConfiguration) async throws(ExitFailure) {
+    func checkNotOpenToAll(for next: NodeConfiguration) async throws(ExitFailure) {
         let cluster = next.cluster.withSettings(of: clusterAtStartup)
         do throws(ExitFailure) { try await users.checkCanServe(cluster) } catch {
             guard next.cluster.users != nil else { throw error }
@@ -163,7 +163,7 @@ actor MapFollower {
     /// Throws if the files on disk are unfit for a restart. An in-process restart reads them again, but skips the command line's checks.
     func checkCanRestart() async throws(ExitFailure) {
         try await checkAccess(
-            of: try NodeConfiguration(path: configuration.path, nodeName: parts.node.name, directory: configuration.directory))
+            of: try NodeConfiguration(path: configuration.path, nodeName: context.node.name, directory: configuration.directory))
     }
 
     func restartIfNeeded() {
@@ -181,7 +181,7 @@ actor MapFollower {
     private func handleOwnRemoval(saying witness: String) {
         guard !exchange(&knowsOfRemoval, with: true) else { return }
         let advice = epoch == 0 ? "it waits until decree apply adds it again" : adviceAfterRemoval
-        parts.log.error("this node has been removed from the cluster, says \(witness): \(advice)")
+        context.log.error("this node has been removed from the cluster, says \(witness): \(advice)")
         if epoch > 0 { requestStopOrRestart(.stop(reason: "this node has been removed")) }
     }
 
@@ -194,35 +194,35 @@ actor MapFollower {
     }
 
     private func unknownPeerConnected(by caller: UnknownCaller) async {
-        guard let ledgers = parts.storage.ledgerStatesAtOpen, let second = SecondCluster(shownBy: caller, configuration, ledgers: ledgers)
+        guard let ledgers = context.storage.ledgerStatesAtOpen, let second = SecondCluster(shownBy: caller, configuration, ledgers: ledgers)
         else { return }
         // Check the map, since the caller may have been added in an epoch that this node lacks. If the read fails, its next call decides.
         let map: ClusterMap?
         do throws(ExitFailure) { map = try await table.read() } catch { return }
         if let map, SecondCluster.isKnownNode(caller.node, map.rows) { return }
-        do throws(ExitFailure) { try second.writeMarker() } catch { parts.log.error("\(error)") }
+        do throws(ExitFailure) { try second.writeMarker() } catch { context.log.error("\(error)") }
         guard control == nil else { return requestStopOrRestart(.fail(.configuration(second.advice))) }
-        parts.log.critical("\(second.advice)")
-        parts.requests.finish()
+        context.log.critical("\(second.advice)")
+        context.requests.finish()
     }
 
     private var hasNewSettings: Bool { clusterAtStartup.needsRestart(for: configuration.cluster.withAccessSettings(of: clusterAtStartup)) }
 
     private func mapPolled(_ map: ClusterMap) async {
-        if MapUpdate(map, atEpoch: epoch) == .adopt, map.rows.removedNodes[parts.node.id] != nil {
+        if MapUpdate(map, atEpoch: epoch) == .adopt, map.rows.removedNodes[context.node.id] != nil {
             return handleOwnRemoval(saying: "the map")
         }
         knowsOfRemoval = false
         do throws(ExitFailure) {
             try await applyMap(map)
-            await removeLeftovers()
+            await removeLeftoverReplicas()
             // Don't restart during a `decree apply`, which restarts the nodes one by one. If it skips this node, the node restarts later.
             guard hasNewSettings, control != nil, configuration.copy?.map.change == nil else { return }
             try await checkCanRestart()
             restartIfNeeded()
         } catch {
             let text = "it can't take up epoch \(map.epoch) of the map: \(error)"
-            if text != adoptionFailure { parts.log.error("\(text)") }
+            if text != adoptionFailure { context.log.error("\(text)") }
             adoptionFailure = text
             _ = await allowEmptyShardsToStart(after: map)
             if !routesToRemovedShard(of: map) { await users.shardsBecameKnown() }
@@ -236,7 +236,7 @@ actor MapFollower {
         return !Set(agreed.removedShards.map(\.id)).isDisjoint(with: configuration.cluster.shards.map(\.id))
     }
 
-    private func removeLeftovers() async {
+    private func removeLeftoverReplicas() async {
         for shard in leftovers.shardsToRemove(with: configuration) {
             // Publish the status first, since a removal waits for the replica's commands in flight.
             await publishMapStatus()
@@ -248,9 +248,9 @@ actor MapFollower {
     /// the file would equal the baseline, and the node would not notice.
     private func rebaseAppliedEdits() {
         guard var copy = configuration.copy, copy.map.epoch > ClusterMap.firstEpoch else { return }
-        parts.log.notice("runs with epoch \(epoch) of the map\(fileEditsDescription.map { "; \($0)" } ?? "")")
+        context.log.notice("runs with epoch \(epoch) of the map\(fileEditsDescription.map { "; \($0)" } ?? "")")
         copy.file = copy.file.adoptingRows(commonOf: configuration.file.rows, copy.map.rows)
-        do throws(ExitFailure) { try storeMapCopy(copy) } catch { parts.log.warning("\(error)") }
+        do throws(ExitFailure) { try storeMapCopy(copy) } catch { context.log.warning("\(error)") }
     }
 
     private var fileEditsDescription: String? {

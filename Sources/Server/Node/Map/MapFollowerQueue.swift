@@ -8,7 +8,7 @@ import Synchronization
 /// The event queue of a node's `MapFollower`. Thread-safe.
 final class MapFollowerQueue: Sendable {
     enum Event: Sendable {
-        case request(NodeRequest, answer: @Sendable (AdministrationReply) -> Void)
+        case request(NodeAdminRequest, answer: @Sendable (AdministrationReply) -> Void)
         case mapPolled(ClusterMap)
         /// A peer's map says that this node has been removed.
         case removed(by: NodeID, epoch: UInt64)
@@ -17,7 +17,7 @@ final class MapFollowerQueue: Sendable {
         case usersChanged
     }
 
-    static let busy = AdministrationReply.refused("BUSY this node is stopping, or has many such requests waiting; try again")
+    static let busyReply = AdministrationReply.refused("BUSY this node is stopping, or has many such requests waiting; try again")
 
     private let queue = AsyncStream.makeStream(of: Event.self, bufferingPolicy: .bufferingOldest(32))
     private let isFinishedFlag = Atomic(false)
@@ -25,8 +25,8 @@ final class MapFollowerQueue: Sendable {
     var events: AsyncStream<Event> { queue.stream }
     var isFinished: Bool { isFinishedFlag.load(ordering: .relaxed) }
 
-    func add(_ request: NodeRequest, answer: @escaping @Sendable (AdministrationReply) -> Void) {
-        guard case .enqueued = queue.continuation.yield(.request(request, answer: answer)) else { return answer(Self.busy) }
+    func add(_ request: NodeAdminRequest, answer: @escaping @Sendable (AdministrationReply) -> Void) {
+        guard case .enqueued = queue.continuation.yield(.request(request, answer: answer)) else { return answer(Self.busyReply) }
     }
 
     /// Queues a polled map. If the queue is full, the map is dropped, and the next poll finds it again.

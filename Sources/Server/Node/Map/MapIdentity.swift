@@ -9,17 +9,17 @@ import DecreeStatus
 struct MapIdentity: Sendable {
     private let directory: String
     /// The identity that was stored in the node's directory at startup.
-    private let copy: MapIdentityCopy?
-    private let hadMap: Bool
+    private let storedCopy: MapIdentityCopy?
+    private let hadMapAtStartup: Bool
 
-    init(in directory: String, hadMap: Bool) {
+    init(in directory: String, hadMapAtStartup: Bool) {
         self.directory = directory
-        self.hadMap = hadMap
-        copy = MapIdentityCopy.read(directory)
+        self.hadMapAtStartup = hadMapAtStartup
+        storedCopy = MapIdentityCopy.read(directory)
     }
 
     /// The identity that the node had stored when it started, or 0 if it had none.
-    var stored: UInt64 { copy?.number ?? 0 }
+    var identityAtStartup: UInt64 { storedCopy?.number ?? 0 }
 
     /// Adopts the identity that the map records, or proposes one if there is none. Returns false if more peers must be heard from first.
     func synchronizeWithMap(among peers: [NodeID], _ runtime: NodeRuntimeHandle) async throws(ExitFailure) -> Bool {
@@ -37,8 +37,8 @@ struct MapIdentity: Sendable {
     /// Returns the identity to propose, or nil to wait. A map that was lost must get its former identity back, or the nodes that remember
     /// that identity would be refused. So a new node generates a fresh one only after it has heard from all peers.
     private func identityToPropose(among peers: [NodeID], heard: [NodeID: UInt64]) -> UInt64? {
-        guard copy != .needsNewIdentity else { return UInt64.random(in: 1 ... .max) }
-        if let known = ([stored] + peers.compactMap { heard[$0] }).first(where: { $0 != 0 }) { return known }
-        return hadMap || peers.allSatisfy { heard[$0] != nil } ? UInt64.random(in: 1 ... .max) : nil
+        guard storedCopy != .needsNewIdentity else { return UInt64.random(in: 1 ... .max) }
+        if let known = ([identityAtStartup] + peers.compactMap { heard[$0] }).first(where: { $0 != 0 }) { return known }
+        return hadMapAtStartup || peers.allSatisfy { heard[$0] != nil } ? UInt64.random(in: 1 ... .max) : nil
     }
 }

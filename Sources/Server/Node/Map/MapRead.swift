@@ -12,11 +12,11 @@ struct MapRead {
 
     private enum Phase {
         case head
-        case lists(Head)
-        case rows(Head)
+        case lists(HeaderRows)
+        case rows(HeaderRows)
     }
 
-    private struct Head {
+    private struct HeaderRows {
         let epoch: Int
         let values: [String: String]
     }
@@ -24,7 +24,7 @@ struct MapRead {
     let isLocal: Bool
     private let knownMap: ClusterMap?
     private var phase: Phase = .head
-    private var keys: [String] = [MapRows.epochKey, MapRows.changeKey, MapRows.backupKey]
+    private var keys: [String] = [MapRows.epochKey, MapRows.pendingChangeKey, MapRows.backupTimeKey]
 
     /// Starts a read. If the map still has the epoch of `knownMap`, its rows are not read again.
     init(knownMap: ClusterMap?, isLocal: Bool) {
@@ -39,12 +39,12 @@ struct MapRead {
         var values = try MapRows.values(of: keys, in: reply)
         switch phase {
         case .head:
-            if let time = values[MapRows.backupKey].flatMap({ UInt64($0) }) { recordBackupTime(time) }
+            if let time = values[MapRows.backupTimeKey].flatMap({ UInt64($0) }) { recordBackupTime(time) }
             guard let epoch = values[MapRows.epochKey].flatMap({ Int($0) }) else { return .done(nil) }
             if let knownMap, knownMap.epoch == epoch {
-                return .done(ClusterMap(epoch: epoch, rows: knownMap.rows, change: values[MapRows.changeKey]))
+                return .done(ClusterMap(epoch: epoch, rows: knownMap.rows, change: values[MapRows.pendingChangeKey]))
             }
-            phase = .lists(Head(epoch: epoch, values: values))
+            phase = .lists(HeaderRows(epoch: epoch, values: values))
             keys = ClusterRows.lists
             return .needsQuery
         case .lists(let head):
@@ -55,7 +55,7 @@ struct MapRead {
             guard values.removeValue(forKey: MapRows.epochKey) == head.values[MapRows.epochKey] else {
                 throw .unavailable("the map is changing: try again")
             }
-            return .done(ClusterMap(epoch: head.epoch, rows: ClusterRows(values: values), change: head.values[MapRows.changeKey]))
+            return .done(ClusterMap(epoch: head.epoch, rows: ClusterRows(values: values), change: head.values[MapRows.pendingChangeKey]))
         }
     }
 }

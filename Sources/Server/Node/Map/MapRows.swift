@@ -8,8 +8,8 @@ import DecreeShardState
 /// The keys of the map's group, and the commands that read and write them.
 enum MapRows {
     static let epochKey: String = "epoch"
-    static let changeKey: String = "change"
-    static let backupKey: String = "backup"
+    static let pendingChangeKey: String = "change"
+    static let backupTimeKey: String = "backup"
 
     /// The key with the ID of a node's directory.
     static func directoryKey(of node: NodeID) -> String { "directory.\(node.rawValue)" }
@@ -54,7 +54,7 @@ extension ClusterMap {
     package var values: [String: String] {
         var values = rows.values
         values[MapRows.epochKey] = String(epoch)
-        values[MapRows.changeKey] = change
+        values[MapRows.pendingChangeKey] = change
         return values
     }
 }

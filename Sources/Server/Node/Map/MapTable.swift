@@ -38,7 +38,7 @@ struct MapTable: Sendable {
         guard age < runtime.sharedInfo.backupAge?.milliseconds ?? .max else { return }
         let now = WallClock.microseconds() / 1000
         let time = now - min(age, now)
-        try await set(MapRows.backupKey, to: String(time))
+        try await set(MapRows.backupTimeKey, to: String(time))
         runtime.sharedInfo.recordBackupTime(until: time)
     }
 

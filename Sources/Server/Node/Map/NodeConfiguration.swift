@@ -69,7 +69,7 @@ struct NodeConfiguration: Sendable {
     var redactedText: String { file.redactedText(with: rows) }
 
     /// The map that this node writes if the map's table is empty: its own copy if the map was lost, or else one made from its cluster file.
-    var firstMap: ClusterMap {
+    var initialMap: ClusterMap {
         if let map = copy?.map, map.epoch > ClusterMap.firstEpoch { map } else { ClusterMap(epoch: ClusterMap.firstEpoch, rows: rows) }
     }
 
@@ -79,7 +79,7 @@ struct NodeConfiguration: Sendable {
         next.rows = rows
         next.file = (try? ParsedFile(path: path)) ?? file
         next.cluster = try rows.cluster(source: "the map").withAccessSettings(of: next.file.cluster)
-        next.node = try MapAdoption.check(from: cluster, to: next.cluster, at: node)
+        next.node = try MapAdoption.checkTransition(from: cluster, to: next.cluster, at: node)
         if let socket = next.node.socket, socket.path != node.socket?.path, let problem = PortCheck.problem(with: socket) {
             throw .configuration(problem)
         }

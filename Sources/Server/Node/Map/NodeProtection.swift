@@ -26,8 +26,8 @@ struct NodeProtection {
         self.node = node
         self.markers = markers
         self.log = log
-        wasProtected = markers.has(.nodeProtection)
-        isInForce = markers.has(.clusterProtection)
+        wasProtected = markers.hasMarker(.nodeProtection)
+        isInForce = markers.hasMarker(.clusterProtection)
     }
 
     /// Whether the node must refuse all clients. `users` include the changes made with `ACL SETUSER`, which may have set a password.
@@ -36,7 +36,7 @@ struct NodeProtection {
     }
 
     /// The users that the gateway gets in place of `users`.
-    func effectiveUsers(_ users: Users) -> Users { mustRefuseAllClients(users) ? .lockedOut(because: Self.lockOutReason) : users }
+    func effectiveUsers(_ users: Users) -> Users { mustRefuseAllClients(users) ? .rejectingAllLogins(because: Self.lockOutReason) : users }
 
     mutating func use(isProtected: Bool) {
         self.isProtected = isProtected
@@ -51,15 +51,15 @@ struct NodeProtection {
     }
 
     /// Returns the record `found`, updated with whether this node is protected. `all` lists the names of the cluster's nodes.
-    func updating(_ found: ClusterProtection, of all: [String]) -> ClusterProtection {
-        isProtected ? found.adding(node, of: all) : wasProtected ? found.markingUnprotected(node, of: all) : found
+    func updatedRecord(_ found: ClusterProtection, of all: [String]) -> ClusterProtection {
+        isProtected ? found.markingProtected(node, of: all) : wasProtected ? found.markingUnprotected(node, of: all) : found
     }
 
-    /// Whether the node's state already agrees with `found`, so that `follow` would change nothing.
+    /// Whether the node's state already agrees with `found`, so that `adoptRecord` would change nothing.
     func isCurrent(with found: ClusterProtection) -> Bool { isInForce == found.isInForce && wasProtected == isProtected }
 
     /// Adopts a record from the map that already reflects this node's state.
-    mutating func follow(_ agreed: ClusterProtection) {
+    mutating func adoptRecord(_ agreed: ClusterProtection) {
         guard !isCurrent(with: agreed) else { return }
         isInForce = agreed.isInForce
         wasProtected = isProtected

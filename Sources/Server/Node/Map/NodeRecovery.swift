@@ -9,7 +9,7 @@ import Foundation
 /// The new directory is built inside the old one. One rename commits the recovery, and the next start completes it.
 package struct NodeRecovery {
     /// Builds the directory `new`, for a node of `file`, from the directory `old`. Returns messages for the operator.
-    package typealias Restore = (_ old: String, _ file: ParsedFile, _ node: String, _ new: String) throws(ExitFailure) -> [String]
+    package typealias DirectoryBuilder = (_ old: String, _ file: ParsedFile, _ node: String, _ new: String) throws(ExitFailure) -> [String]
 
     private let configuration: NodeConfiguration
 
@@ -23,7 +23,7 @@ package struct NodeRecovery {
     }
 
     /// Builds the new directory and commits the recovery. A failure leaves the directory unchanged.
-    func prepare(_ restore: Restore) throws(ExitFailure) -> [String] {
+    func prepare(_ restore: DirectoryBuilder) throws(ExitFailure) -> [String] {
         let directory = configuration.directory
         let rows = singleNodeRows
         let work = "\(directory)/\(Self.unfinishedFolder)"
@@ -37,7 +37,7 @@ package struct NodeRecovery {
         let epoch = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.recoveryEpochIncrement
         // Change only the map. The cluster file keeps listing the lost nodes, so that the cluster can grow back from it.
         try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows, isRecovered: true).write("\(work)/new")
-        try Self.sync("\(work)/new/\(map)")
+        try Self.syncDirectory("\(work)/new/\(map)")
         try Self.move(work, to: "\(directory)/\(Self.committedFolder)")
         return lines
     }
@@ -82,12 +82,12 @@ package struct NodeRecovery {
         do { try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory(path) } catch { throw ExitFailure(error) }
     }
 
-    private static func sync(_ directory: String) throws(ExitFailure) {
+    private static func syncDirectory(_ directory: String) throws(ExitFailure) {
         do { try StorageEnvironment.onRealFileSystem().fileSystem.syncDirectory(directory) } catch { throw ExitFailure(error) }
     }
 
     private static func move(_ path: String, to other: String) throws(ExitFailure) {
         guard rename(path, other) == 0 else { throw OutputFile.failure("rename", path) }
-        for name in [other, path] { try sync((name as NSString).deletingLastPathComponent) }
+        for name in [other, path] { try syncDirectory((name as NSString).deletingLastPathComponent) }
     }
 }

@@ -17,7 +17,7 @@ actor NodeUsers {
     private let versionFile: UsersVersion
     private let runtime: NodeRuntimeHandle
     private var passwordGuard: PasswordGuard
-    private let protections: ProtectionMarkers
+    private let protectionMarkers: ProtectionMarkers
     private var protection: NodeProtection
     private let log: Logger
     private var files: Users
@@ -25,7 +25,7 @@ actor NodeUsers {
     /// Whether the node has yet to read the users that are stored in the cluster map. The gateway holds commands back meanwhile.
     private var isNew: Bool
     /// Whether the node knows only its cluster file, which may still list removed shards. The gateway holds commands back meanwhile.
-    private var awaitsShards: Bool
+    private var awaitsShardList: Bool
     /// Whether the gateway holds commands back until the map is read, for at most `protectionWaitMax`. This node requires no login, but the
     /// cluster may have gained users while the node was down.
     private var awaitsProtection: Bool
@@ -41,20 +41,20 @@ actor NodeUsers {
     private static let protectionWaitMax: Duration = .seconds(1)
 
     init(
-        files: Users, changes: ACLUserChanges, isNew: Bool, awaitsShards: Bool, awaitsProtection: Bool, directory: String,
+        files: Users, changes: ACLUserChanges, isNew: Bool, awaitsShardList: Bool, awaitsProtection: Bool, directory: String,
         passwordGuard: PasswordGuard, protection: NodeProtection, _ runtime: NodeRuntimeHandle, log: Logger
     ) {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
         versionFile = UsersVersion(in: directory)
-        protections = ProtectionMarkers(directory: directory)
+        protectionMarkers = ProtectionMarkers(directory: directory)
         lacksLocalCopy = !FileLookup.mayExist(path)
         self.runtime = runtime
         self.passwordGuard = passwordGuard
         self.log = log
         self.isNew = isNew
-        self.awaitsShards = awaitsShards
+        self.awaitsShardList = awaitsShardList
         self.awaitsProtection = awaitsProtection
         self.protection = protection
     }
@@ -94,12 +94,13 @@ actor NodeUsers {
         let isLockedOut = isLockedOut
         if isLockedOut, !wasLockedOut { log.error("refuses all clients, since \(NodeProtection.lockOutReason)") }
         wasLockedOut = isLockedOut
-        try? await runtime.use(protection.effectiveUsers(changes.applied(to: files)), endsWait: !awaitsShards && !awaitsProtection)?.get()
+        try? await runtime.use(protection.effectiveUsers(changes.applied(to: files)), endsWait: !awaitsShardList && !awaitsProtection)?
+            .get()
     }
 
     private var isLockedOut: Bool { protection.mustRefuseAllClients(changes.applied(to: files)) }
 
-    func shardsBecameKnown() async { if exchange(&awaitsShards, with: false) { await pushUsersToGateway() } }
+    func shardsBecameKnown() async { if exchange(&awaitsShardList, with: false) { await pushUsersToGateway() } }
 
     /// Polls the map for changed users once a second, until the task is cancelled. A notice from the changing node usually comes sooner.
     func watch() async {
@@ -107,8 +108,8 @@ actor NodeUsers {
         await pushUsersToGateway()
         var hasRead = false
         repeat {
-            if hasRead, await refresh(isLocal: true) { continue }
-            if await refresh(isLocal: false) { hasRead = true }
+            if hasRead, await syncWithMap(isLocal: true) { continue }
+            if await syncWithMap(isLocal: false) { hasRead = true }
         } while (try? await Task.sleep(for: .milliseconds(hasRead ? 1000 : 20))) != nil
     }
 
@@ -118,7 +119,7 @@ actor NodeUsers {
     }
 
     /// Synchronizes the ACL changes and the `ClusterProtection` with the map. Returns false if the map has to be read again.
-    private func refresh(isLocal: Bool) async -> Bool {
+    private func syncWithMap(isLocal: Bool) async -> Bool {
         let table = MapTable(runtime)
         guard let (stored, protectionRow) = try? await table.readAccessRows(isLocal: isLocal) else { return false }
         if let stored { await applyStoredChanges(stored) }
@@ -128,12 +129,12 @@ actor NodeUsers {
         }
         // Record this node's user lines in the ACL changes, which are based on those lines. If the write fails, the next poll retries.
         if let stored, let running = await liveNodesIfMajority(), Self.decodeChanges(stored) == changes,
-            let next = changes.updatingBases(from: files, at: protection.node, of: running).map(JSONText.of),
+            let next = changes.recordingFileDefinitions(from: files, at: protection.node, of: running).map(JSONText.of),
             case .success(true) = await table.replace(row: MapTable.usersKey, stored, with: next)
         {
             await applyStoredChanges(next)
         }
-        guard await reconcile(onProtection: protectionRow, isLocal: isLocal) else { return false }
+        guard await syncProtection(onProtection: protectionRow, isLocal: isLocal) else { return false }
         guard isNew || awaitsProtection || isLockedOut != wasLockedOut else { return true }
         isNew = false
         awaitsProtection = false
@@ -150,13 +151,13 @@ actor NodeUsers {
     }
 
     /// Records in the map whether this node is protected, and adopts the updated record. Returns false if `row` must be read again.
-    private func reconcile(onProtection row: String?, isLocal: Bool) async -> Bool {
+    private func syncProtection(onProtection row: String?, isLocal: Bool) async -> Bool {
         let found = protection.decodeRecord(row)
-        let next = protection.updating(found, of: passwordGuard.cluster.nodes.map(\.name))
+        let next = protection.updatedRecord(found, of: passwordGuard.cluster.nodes.map(\.name))
         // A row from the local replica may be stale, so never act on it. Return false if acting is needed, so that the leader is asked.
         guard !isLocal else { return next == found && protection.isCurrent(with: found) }
         guard next != found else {
-            protection.follow(found)
+            protection.adoptRecord(found)
             return true
         }
         let wasProtected = protection.isProtected
@@ -166,7 +167,7 @@ actor NodeUsers {
         case .success(false): return false
         case .success(true):
             // Skip this if a reload of the files changed the node's protection during the write.
-            if protection.isProtected == wasProtected { protection.follow(next) }
+            if protection.isProtected == wasProtected { protection.adoptRecord(next) }
             await runtime.notifyPeers(.users)
             return true
         }
@@ -174,7 +175,7 @@ actor NodeUsers {
 
     /// Throws if the node now refuses all clients. The calling client may have been admitted before the node had read the map.
     func checkClientsAreAdmitted() async throws(ExitFailure) {
-        if isNew || awaitsProtection { _ = await refresh(isLocal: false) }
+        if isNew || awaitsProtection { _ = await syncWithMap(isLocal: false) }
         if isLockedOut { throw .configuration(NodeProtection.lockOutReason) }
     }
 
@@ -192,7 +193,7 @@ actor NodeUsers {
     func checkCanReload(files next: Users) throws(ExitFailure) {
         let users = changes.applied(to: next)
         if let refusal = passwordGuard.refusal(ofChangeTo: users, from: changes.applied(to: files)) { throw .configuration(refusal) }
-        try protections.checkUsers(files: next, users: users, hasHadUsers: files.restrictsAnybody)
+        try protectionMarkers.checkUsers(files: next, users: users, hasHadUsers: files.hasAnyAccessRestriction)
         try passwordGuard.checkRunning(with: next, users: users)
     }
 
@@ -200,7 +201,7 @@ actor NodeUsers {
     func checkCanRestart(files next: Users, of cluster: ClusterDescription) throws(ExitFailure) {
         try checkCanReload(files: next)
         let users = changes.applied(to: next)
-        try protections.checkEncryption(cluster.encryption, users: users)
+        try protectionMarkers.checkEncryption(cluster.encryption, users: users)
         try PasswordGuard(cluster, login: passwordGuard.login).checkRunning(with: next, users: users)
     }
 
@@ -218,7 +219,7 @@ actor NodeUsers {
         protection.awaitsRestart = needsClientCertificates && !isLockedOut
         self.files = files
         protection.use(isProtected: !files.allowsAnonymousFullAccess || passwordGuard.cluster.needsClientCertificates)
-        do { try protections.record(files: files) } catch { log.error("\(ProtectionMarkers.markerWriteFailureText): \(error)") }
+        do { try protectionMarkers.record(files: files) } catch { log.error("\(ProtectionMarkers.markerWriteFailureText): \(error)") }
         await pushUsersToGateway()
         log.notice("the users have been read again")
         if changes.applied(to: files).locksEverybodyOut { log.warning("\(AccessFiles.noUserCanLogInWarning)") }
@@ -235,7 +236,7 @@ actor NodeUsers {
         log.notice("the users have been changed by an ACL command")
         do throws(ExitFailure) {
             let file = try OutputFile(path, mode: 0o600)
-            try file.write(Array(ChecksummedJSON.adding(to: stored).utf8))
+            try file.write(Array(ChecksummedJSON.addingChecksum(to: stored).utf8))
             try file.finish()
             try versionFile.record(next.version)
         } catch { log.error("after a restart this node would use outdated users until it reads the map: \(error)") }
@@ -247,10 +248,10 @@ actor NodeUsers {
     }
 
     /// Handles a request to change the users. A nil request only reads the map again.
-    func reply(to request: UsersRequest?) async -> AdministrationReply {
-        guard let request else { return await refresh(isLocal: false) ? .done : .refused("UNAVAILABLE the map does not answer") }
+    func reply(to request: ACLUserChangeRequest?) async -> AdministrationReply {
+        guard let request else { return await syncWithMap(isLocal: false) ? .done : .refused("UNAVAILABLE the map does not answer") }
         // A new node has authenticated this client without the map's ACL changes. If there are any, make the client retry.
-        if isNew, await !refresh(isLocal: false) || changes.version > 0 {
+        if isNew, await !syncWithMap(isLocal: false) || changes.version > 0 {
             return .refused("TRYAGAIN this node has only just loaded its users")
         }
         do { try await checkClientsAreAdmitted() } catch { return .refused("NOAUTH \(error)") }

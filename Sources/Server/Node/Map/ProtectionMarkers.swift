@@ -26,24 +26,26 @@ struct ProtectionMarkers: Sendable {
     /// the changes made with `ACL SETUSER`.
     /// - Parameter hasHadUsers: whether the running node remembers having had users, in case writing the marker failed.
     func checkUsers(files: Users, users: Users, hasHadUsers: Bool = false) throws(ExitFailure) {
-        guard files.hasNoConfiguredUsers, !users.needsLogin, hasHadUsers || has(.users) else { return }
-        throw refusal(
+        guard files.hasNoConfiguredUsers, !users.needsLogin, hasHadUsers || hasMarker(.users) else { return }
+        throw lostProtectionError(
             .users, "lost their users, so everybody could read and write",
             "To let everybody in, write 'user default on nopass ~* &* +@all'")
     }
 
     func checkEncryption(_ settings: EncryptionSettings?, users: Users) throws(ExitFailure) {
         guard let settings else {
-            guard has(.encryption) else { return }
-            throw refusal(
+            guard hasMarker(.encryption) else { return }
+            throw lostProtectionError(
                 .encryption, "lost tls:, so anybody could act as a node", "To do without, start the node once with 'plain: accept' in tls:")
         }
-        guard !settings.acceptsPlaintext, !settings.clientsNeedCertificates, !users.needsLogin, has(.clientCertificates) else { return }
-        throw refusal(
+        guard !settings.acceptsPlaintext, !settings.clientsNeedCertificates, !users.needsLogin, hasMarker(.clientCertificates) else {
+            return
+        }
+        throw lostProtectionError(
             .clientCertificates, "lost 'clients: certified', so everybody could read and write", "To do without, give default a password")
     }
 
-    func record(files: Users) throws(ExitFailure) { try record(.users, isInForce: files.restrictsAnybody) }
+    func record(files: Users) throws(ExitFailure) { try record(.users, isInForce: files.hasAnyAccessRestriction) }
 
     func record(_ settings: EncryptionSettings?) throws(ExitFailure) {
         try record(.encryption, isInForce: settings?.acceptsPlaintext == false)
@@ -51,17 +53,17 @@ struct ProtectionMarkers: Sendable {
     }
 
     func record(_ kind: Kind, isInForce: Bool) throws(ExitFailure) {
-        guard has(kind) != isInForce else { return }
+        guard hasMarker(kind) != isInForce else { return }
         if isInForce { return try OutputFile.write("", to: path(kind)) }
         guard unlink(path(kind)) == 0 else { throw OutputFile.failure("delete", path(kind)) }
         try OutputFile.syncDirectory(of: path(kind))
     }
 
-    func has(_ kind: Kind) -> Bool { FileLookup.mayExist(path(kind)) }
+    func hasMarker(_ kind: Kind) -> Bool { FileLookup.mayExist(path(kind)) }
 
     private func path(_ kind: Kind) -> String { "\(directory)/\(ClusterDescription.mapName)/\(kind.rawValue)" }
 
-    private func refusal(_ kind: Kind, _ loss: String, _ advice: String) -> ExitFailure {
+    private func lostProtectionError(_ kind: Kind, _ loss: String, _ advice: String) -> ExitFailure {
         .configuration("the node's files have \(loss): put that back. \(advice), or delete \(path(kind)) and start the node")
     }
 }

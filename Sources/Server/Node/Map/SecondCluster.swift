@@ -11,32 +11,32 @@ import Foundation
 /// empty or equally old. The node finds out when a node that was added later dials it (docs/internals/bootstrap.md, "A second cluster").
 struct SecondCluster {
     private let configuration: NodeConfiguration
-    private let caller: UnknownCaller
+    private let unknownPeer: UnknownCaller
 
-    /// Returns nil unless the unknown `caller` proves that this node formed a second cluster. The caller may instead be about to join, or
+    /// Returns nil unless the unknown `unknownPeer` proves that this node formed a second cluster. The caller may instead be about to join, or
     /// have been left out on purpose. `ledgers` are this node's.
-    init?(shownBy caller: UnknownCaller, _ configuration: NodeConfiguration, ledgers: [LedgerState]) {
-        let wasMember = ledgers.contains { $0.configurations.contains { $0.configuration.member(caller.node) != nil } }
-        guard !wasMember, !Self.isKnownNode(caller.node, configuration.rows) else { return nil }
+    init?(shownBy unknownPeer: UnknownCaller, _ configuration: NodeConfiguration, ledgers: [LedgerState]) {
+        let wasMember = ledgers.contains { $0.configurations.contains { $0.configuration.member(unknownPeer.node) != nil } }
+        guard !wasMember, !Self.isKnownNode(unknownPeer.node, configuration.rows) else { return nil }
         let isAlone = configuration.cluster.nodes.count == 1
-        if caller.cluster != 0, caller.cluster == caller.ownCluster {
+        if unknownPeer.cluster != 0, unknownPeer.cluster == unknownPeer.ownCluster {
             // The caller belongs to this cluster. With several nodes, the others may have added it without this node. A single node would
             // have added it itself, so its directory must be an old copy.
             guard isAlone else { return nil }
         } else if ledgers.contains(where: { $0.origin != .empty }) {
             return nil
         } else if isAlone {
-            guard caller.cluster != 0 || caller.mapEpoch > ClusterMap.firstEpoch else { return nil }
+            guard unknownPeer.cluster != 0 || unknownPeer.mapEpoch > ClusterMap.firstEpoch else { return nil }
         } else {
             // If the caller's map is at its first epoch, its cluster has never grown, so this node's file can't predate any growth.
-            guard caller.mapEpoch != ClusterMap.firstEpoch else { return nil }
-            guard caller.cluster != 0, caller.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
+            guard unknownPeer.mapEpoch != ClusterMap.firstEpoch else { return nil }
+            guard unknownPeer.cluster != 0, unknownPeer.ownCluster != 0, configuration.copy?.map.epoch ?? 0 <= ClusterMap.firstEpoch else {
                 return nil
             }
             guard Self.hasFoundingMember(in: configuration.directory) else { return nil }
         }
         self.configuration = configuration
-        self.caller = caller
+        self.unknownPeer = unknownPeer
     }
 
     /// Whether any local replica took part in its group's bootstrap. Only such a replica's ledger says whether the group was restored.
@@ -53,7 +53,7 @@ struct SecondCluster {
         let directory = configuration.directory
         let node = configuration.node.name
         return """
-            \(directory) holds a second cluster, and does not serve: a node at \(caller.host) counts \(node) as part of a larger cluster than \
+            \(directory) holds a second cluster, and does not serve: a node at \(unknownPeer.host) counts \(node) as part of a larger cluster than \
             \(configuration.path) describes. Move \(directory) away, and keep it: it has the writes that it took meanwhile. Then start with \
             decree serve --join HOST:PORT --node \(node) --data \(directory), or with the cluster's present file, and run \
             decree replace --endpoint HOST:PORT --node \(node), where HOST:PORT is the client address of another node. If this is the cluster that \

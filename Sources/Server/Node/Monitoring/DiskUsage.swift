@@ -9,13 +9,13 @@ final class DiskUsage: Sendable {
         /// The file sizes of each replica, by shard name.
         var replicas: [String: ReplicaSizes] = [:]
         var freeBytes: UInt64?
-        var readers = LongReaders()
+        var longReaders = LongReaders()
     }
 
     private struct State {
         var sizes = Sizes()
         var isScanning = false
-        var nextScan = DispatchTime.now()
+        var nextScanTime = DispatchTime.now()
     }
 
     /// The interval of background scans, which log long readers even if nobody asks for the status.
@@ -38,7 +38,7 @@ final class DiskUsage: Sendable {
 
     private func schedulePeriodicRefresh() {
         queue.asyncAfter(deadline: .now() + Self.backgroundScanInterval) { [weak self] in
-            self?.refresh()
+            self?.startScan()
             self?.schedulePeriodicRefresh()
         }
     }
@@ -48,9 +48,9 @@ final class DiskUsage: Sendable {
     func use(shardNames: [String]) { self.shardNames.withLock { $0 = shardNames } }
 
     /// Starts a scan in the background. With many shards a scan takes long, so scans are less frequent.
-    func refresh() {
+    func startScan() {
         let isDue = state.withLock { state in
-            guard !state.isScanning, .now() >= state.nextScan else { return false }
+            guard !state.isScanning, .now() >= state.nextScanTime else { return false }
             state.isScanning = true
             return true
         }
@@ -60,10 +60,11 @@ final class DiskUsage: Sendable {
     private func scan() {
         let shardNames = shardNames.withLock { $0 }
         let replicas = Dictionary(uniqueKeysWithValues: shardNames.map { ($0, ReplicaSizes(of: "\(directory)/\($0)", fileSystem)) })
-        var sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory), readers: self.sizes.readers)
-        for shard in sizes.readers.update(at: replicas.mapValues(\.oversizedWALBytesByPath), holders: fileSystem.lockHolders) {
-            NodeLog.forShard(shard, log).warning("\(sizes.readers.byShard[shard] ?? ""): end that query before the disk is full")
+        var sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory), longReaders: self.sizes.longReaders)
+        for shard in sizes.longReaders.update(at: replicas.mapValues(\.oversizedWALBytesByPath), holders: fileSystem.lockHolders) {
+            NodeLog.forShard(shard, log).warning(
+                "\(sizes.longReaders.descriptionsByShard[shard] ?? ""): end that query before the disk is full")
         }
-        state.withLock { $0 = State(sizes: sizes, nextScan: .now() + .milliseconds(20 * shardNames.count)) }
+        state.withLock { $0 = State(sizes: sizes, nextScanTime: .now() + .milliseconds(20 * shardNames.count)) }
     }
 }

@@ -12,48 +12,48 @@ package struct InServiceCheck {
     private static let stalenessMaxMilliseconds: Int64 = 5000
 
     /// The peers that this node has not yet connected to over TCP. Nil before the first check. Nodes that are added later do not count.
-    private var awaitedPeers: [String]?
+    private var unconnectedPeers: [String]?
     /// The groups whose replicas have yet to catch up. Nil means all.
-    private var awaitedGroups: Set<String>?
+    private var laggingGroups: Set<String>?
     private var lastWorkingUptimeByGroup: [String: Int64] = [:]
 
     package init() {}
 
     /// Why the node is out of service. Empty if it is in service.
-    package mutating func blockers(_ status: StatusDocument, _ gaps: Readiness.Failures) -> [String] {
+    package mutating func blockers(_ status: StatusDocument, _ failures: Readiness.Failures) -> [String] {
         let groups = status.shards + [status.map?.replica].compactMap(\.self)
         // A group works if its test read succeeded and its leader is known. Test reads alone would miss the map, and shards whose keys are
         // elsewhere. A non-member never knows the leader, so it is exempt.
         let working = Set<String>(groups.filter { $0.leader != nil || $0.role == "stranger" }.map(\.name))
-            .subtracting(gaps.shards.map(\.name))
+            .subtracting(failures.shards.map(\.name))
         for name in working { lastWorkingUptimeByGroup[name] = status.uptimeSeconds }
         let connected = status.peers.filter(\.hasTwoWayTCP).map(\.node)
-        awaitedPeers = (awaitedPeers ?? status.peers.map(\.node)).filter { !connected.contains($0) }
+        unconnectedPeers = (unconnectedPeers ?? status.peers.map(\.node)).filter { !connected.contains($0) }
 
         let isInMinority = 2 * (connected.count + 1) < status.peers.count + 1
-        let isCutOff = !gaps.shards.isEmpty && (isInMinority || gaps.shards.count == status.shards.count)
-        if isCutOff || gaps.awaitsUsers {
-            awaitedGroups = nil
-            return gaps.messages
+        let isCutOff = !failures.shards.isEmpty && (isInMinority || failures.shards.count == status.shards.count)
+        if isCutOff || failures.awaitsUsers {
+            laggingGroups = nil
+            return failures.messages
         }
 
         var blockers: [String] = []
         // Wait for the map, since the node's own cluster file may omit replicas that the cluster expects this node to have.
         if let map = status.map, map.epoch == 0 { blockers.append(map.difference ?? "this node does not have the map yet") }
         // Wait for connections to all peers. Otherwise, if another node stopped now, the remaining two might not reach each other.
-        for peer in awaitedPeers ?? [] where status.uptimeSeconds < Self.peerWaitSeconds {
+        for peer in unconnectedPeers ?? [] where status.uptimeSeconds < Self.peerWaitSeconds {
             blockers.append("waits for connections with \(peer), for at most \(Self.peerWaitSeconds) s after the start")
         }
         var behind: Set<String> = []
-        for group in groups where awaitedGroups?.contains(group.name) != false || group.olderCopy != nil {
+        for group in groups where laggingGroups?.contains(group.name) != false || group.olderCopy != nil {
             guard let unreadinessReason = Self.unreadinessReason(of: group, status) else { continue }
             behind.insert(group.name)
             // A group that worked recently may just be holding an election, as after a membership change. So still wait for the replica.
             let mayWork = status.uptimeSeconds - lastWorkingUptimeByGroup[group.name, default: 0] < Self.peerWaitSeconds
-            let votesInUnreachableShard = gaps.shards.contains { $0.name == group.name } && Self.isFullVoter(group, status)
+            let votesInUnreachableShard = failures.shards.contains { $0.name == group.name } && Self.isFullVoter(group, status)
             if mayWork, !votesInUnreachableShard { blockers.append("\(group.name): \(unreadinessReason)") }
         }
-        if blockers.isEmpty { awaitedGroups = behind }
+        if blockers.isEmpty { laggingGroups = behind }
         return blockers
     }
 

@@ -6,7 +6,7 @@ package struct LongReaders: Sendable {
     private static let assumedReaderWALBytes: UInt64 = 1 << 30
 
     /// A description of the long readers, by shard name.
-    package private(set) var byShard: [String: String] = [:]
+    package private(set) var descriptionsByShard: [String: String] = [:]
     /// The readers of each file at the previous scan. A reader that is still there at the next scan counts as long.
     private var readersByPath: [String: [LockHolder]] = [:]
 
@@ -24,8 +24,8 @@ package struct LongReaders: Sendable {
                 guard !names.isEmpty || present.isEmpty && earlier.isEmpty && byteCount >= Self.assumedReaderWALBytes else { return nil }
                 return "\(names.isEmpty ? "some reader" : names) keeps a transaction open on \(path), whose -wal has \(byteCount >> 20) MiB"
             }
-            if !sentences.isEmpty { byShard[shard] = sentences.joined(separator: "; ") }
+            if !sentences.isEmpty { descriptionsByShard[shard] = sentences.joined(separator: "; ") }
         }
-        return byShard.keys.filter { former.byShard[$0] == nil }.sorted()
+        return descriptionsByShard.keys.filter { former.descriptionsByShard[$0] == nil }.sorted()
     }
 }

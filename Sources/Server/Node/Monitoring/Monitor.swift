@@ -27,9 +27,9 @@ final class Monitor {
 
     private let eventLoop: any EventLoop
     /// The current cluster. A change in the number of shards resets the latency history.
-    var cluster: ClusterDescription { didSet { if cluster.shards.count != oldValue.shards.count { history = TrafficHistory() } } }
+    var cluster: ClusterDescription { didSet { if cluster.shards.count != oldValue.shards.count { trafficHistory = TrafficHistory() } } }
     private let node: NodeDescription
-    private let parts: NodeContext
+    private let context: NodeContext
     private let runtime: NodeRuntimeHandle
 
     private var cachedReport: (future: EventLoopFuture<NodeReport>, askedAt: NIODeadline)?
@@ -40,21 +40,22 @@ final class Monitor {
     private var inServiceCheck = InServiceCheck()
     private var isStopped = false
     private var latestPageModel: (future: EventLoopFuture<StatusPageModel>, askedAt: NIODeadline)?
-    private var history = TrafficHistory()
+    private var trafficHistory = TrafficHistory()
     /// When each silent peer stopped answering, by node name.
     private var downSince: [String: String] = [:]
 
-    init(cluster: ClusterDescription, node: NodeDescription, _ parts: NodeContext, _ runtime: NodeRuntimeHandle, eventLoop: any EventLoop) {
+    init(cluster: ClusterDescription, node: NodeDescription, _ context: NodeContext, _ runtime: NodeRuntimeHandle, eventLoop: any EventLoop)
+    {
         self.cluster = cluster
         self.node = node
-        self.parts = parts
+        self.context = context
         self.runtime = runtime
         self.eventLoop = eventLoop
         lastReportRequest = eventLoop.makeFailedFuture(ChannelError.eof)
     }
 
     func start() {
-        sample()
+        sampleTraffic()
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(Int64(TrafficHistory.stepSeconds))) { [weak self] in self?.start() }
     }
 
@@ -67,11 +68,11 @@ final class Monitor {
 
     func respond(to path: String) -> EventLoopFuture<HTTPAnswer> {
         switch path {
-        case "/metrics": answer { $0.metrics($1) }
+        case "/metrics": answer { $0.metricsResponse($1) }
         case "/health": answer { _, _ in .line("healthy") }
         case "/ready": healthCheckAnswer("ready") { $0.readinessBlockers }
         case "/in-service": healthCheckAnswer("in service") { $0.inServiceBlockers }
-        case "/node.json": answer { monitor, report in .json(monitor.document(report)) }
+        case "/node.json": answer { monitor, report in .json(monitor.nodeDocument(report)) }
         case "/cluster.json": pageModel().map { .json($0) }
         default:
             eventLoop.makeSucceededFuture(
@@ -107,24 +108,24 @@ final class Monitor {
         return promise.futureResult
     }
 
-    private func sample() {
-        parts.disk.refresh()
+    private func sampleTraffic() {
+        context.disk.startScan()
         let future = report()
         // A report from the cache is up to a second old.
         let time = cachedReport?.askedAt ?? eventLoop.now
         future.assumeIsolated().whenSuccess { [self] report in
-            history.add(report.gateway.latencyMetrics, at: time)
+            trafficHistory.add(report.gateway.latencyMetrics, at: time)
             for peer in report.status.peers {
-                downSince[peer.node] = peer.path == "down" ? downSince[peer.node] ?? Self.timeText() : nil
+                downSince[peer.node] = peer.path == "down" ? downSince[peer.node] ?? Self.currentTimeText() : nil
             }
         }
     }
 
-    private static func timeText() -> String { LogLine.timestamp().prefix(19).replacing("T", with: " ") + " UTC" }
+    private static func currentTimeText() -> String { LogLine.timestamp().prefix(19).replacing("T", with: " ") + " UTC" }
 
-    private func metrics(_ report: NodeReport) -> HTTPAnswer {
+    private func metricsResponse(_ report: NodeReport) -> HTTPAnswer {
         let text = NodeMetrics.text(
-            report, disk: parts.disk.sizes, commitDurations: parts.storage.commitTimes, settings: cluster.settings,
+            report, disk: context.disk.sizes, commitDurations: context.storage.commitTimes, settings: cluster.settings,
             process: ProcessUsage.read())
         return HTTPAnswer(contentType: MetricsText.contentType, body: Array(text.utf8))
     }
@@ -149,18 +150,18 @@ final class Monitor {
         return future
     }
 
-    private func blockers(_ status: StatusDocument, _ gaps: Readiness.Failures?) -> Blockers {
-        guard let gaps else { return Blockers(readinessBlockers: ["the node stops"], inServiceBlockers: ["the node stops"]) }
-        return Blockers(readinessBlockers: gaps.messages, inServiceBlockers: inServiceCheck.blockers(status, gaps))
+    private func blockers(_ status: StatusDocument, _ failures: Readiness.Failures?) -> Blockers {
+        guard let failures else { return Blockers(readinessBlockers: ["the node stops"], inServiceBlockers: ["the node stops"]) }
+        return Blockers(readinessBlockers: failures.messages, inServiceBlockers: inServiceCheck.blockers(status, failures))
     }
 
-    private func document(_ report: NodeReport) -> NodeDocument {
-        NodeDocument(status: redacted(report.status), traffic: history.report(shardNames: report.status.shards.map(\.name)))
+    private func nodeDocument(_ report: NodeReport) -> NodeDocument {
+        NodeDocument(status: redacted(report.status), traffic: trafficHistory.report(shardNames: report.status.shards.map(\.name)))
     }
 
     /// Removes key names from the status. The shards' key ranges stay if the HTTP port requires a login, or if they are public anyway.
     private func redacted(_ status: StatusDocument) -> StatusDocument {
-        let isPublic = parts.sharedInfo.users.allowsStatusCommand(to: nil) && !cluster.needsClientCertificates
+        let isPublic = context.sharedInfo.users.allowsStatusCommand(to: nil) && !cluster.needsClientCertificates
         return status.withoutKeyNames(keepingRanges: cluster.settings.monitoring == .users || isPublic)
     }
 
@@ -169,30 +170,35 @@ final class Monitor {
     private func pageModel() -> EventLoopFuture<StatusPageModel> {
         let now = eventLoop.now
         if let latestPageModel, now - latestPageModel.askedAt < Self.reportCacheLifetime { return latestPageModel.future }
-        let documents = cluster.nodes.map { $0.id == node.id ? ownDocument() : document(of: $0) }
+        let documents = cluster.nodes.map { $0.id == node.id ? ownNodeDocument() : nodeDocument(of: $0) }
         let pageModel = EventLoopFuture.whenAllComplete(documents, on: eventLoop).assumeIsolated().map { [self] in makePageModel($0) }
             .nonisolated()
         latestPageModel = (pageModel, now)
         return pageModel
     }
 
-    private func ownDocument() -> EventLoopFuture<NodeDocument> { report().assumeIsolated().map { [self] in document($0) }.nonisolated() }
+    private func ownNodeDocument() -> EventLoopFuture<NodeDocument> {
+        report().assumeIsolated().map { [self] in nodeDocument($0) }.nonisolated()
+    }
 
-    private func document(of other: NodeDescription) -> EventLoopFuture<NodeDocument> {
+    private func nodeDocument(of other: NodeDescription) -> EventLoopFuture<NodeDocument> {
         guard let address = other.http else {
             return eventLoop.makeFailedFuture(PeerError(description: "the cluster file gives it no http port"))
         }
-        var encrypt: (@Sendable () throws -> any ChannelHandler)?
-        if cluster.settings.monitoring != .open, let encryption = parts.encryption {
-            encrypt = { try encryption.handler(dialling: other.name) { _ in } }
+        var makeTLSHandler: (@Sendable () throws -> any ChannelHandler)?
+        if cluster.settings.monitoring != .open, let encryption = context.encryption {
+            makeTLSHandler = { try encryption.handler(dialling: other.name) { _ in } }
         }
-        return HTTPFetch.get("/node.json", from: address, within: Self.reportTimeout, on: eventLoop, encrypt: encrypt).flatMapThrowing {
-            bytes in
-            guard let document = try? JSONDecoder().decode(NodeDocument.self, from: Data(bytes)), document.status.node == other.name else {
-                throw PeerError(description: "\(address) does not answer as this node does")
+        return HTTPFetch.get("/node.json", from: address, within: Self.reportTimeout, on: eventLoop, makeTLSHandler: makeTLSHandler)
+            .flatMapThrowing {
+                bytes in
+                guard let nodeDocument = try? JSONDecoder().decode(NodeDocument.self, from: Data(bytes)),
+                    nodeDocument.status.node == other.name
+                else {
+                    throw PeerError(description: "\(address) does not answer as this node does")
+                }
+                return nodeDocument
             }
-            return document
-        }
     }
 
     private func makePageModel(_ documents: [Result<NodeDocument, any Error>]) -> StatusPageModel {

@@ -16,37 +16,37 @@ struct MonitoringPort {
     private let server: HTTPServer
     private let access: HTTPAccess?
     private let monitor: NIOLoopBoundBox<Monitor>
-    private let peers: PeerNames
+    private let peerNames: PeerNames
 
     /// Opens the port. Returns nil if the cluster file gives the node no HTTP port.
-    init?(_ configuration: NodeConfiguration, _ parts: NodeContext, _ runtime: NodeRuntimeHandle) {
+    init?(_ configuration: NodeConfiguration, _ context: NodeContext, _ runtime: NodeRuntimeHandle) {
         let node = configuration.node
         guard let address = node.http else { return nil }
         server = HTTPServer()
-        let peers = PeerNames(configuration.cluster)
-        (self.peers, access) = (peers, Self.makeAccessRules(parts, peers))
+        let peerNames = PeerNames(configuration.cluster)
+        (self.peerNames, access) = (peerNames, Self.makeAccessRules(context, peerNames))
         let eventLoop = server.eventLoop
         monitor = .makeBoxSendingValue(
-            Monitor(cluster: configuration.cluster, node: node, parts, runtime, eventLoop: eventLoop), eventLoop: eventLoop)
+            Monitor(cluster: configuration.cluster, node: node, context, runtime, eventLoop: eventLoop), eventLoop: eventLoop)
         eventLoop.execute { [monitor] in monitor.value.start() }
-        open(at: node.listenAddress(for: address), isFirst: true, parts.log)
+        open(at: node.listenAddress(for: address), isFirst: true, context.log)
     }
 
     /// The port's access rules. Nodes authenticate by certificate instead of by password. Health checks need neither.
-    private static func makeAccessRules(_ parts: NodeContext, _ peers: PeerNames) -> HTTPAccess? {
-        let level = parts.groups.cluster.settings.monitoring
+    private static func makeAccessRules(_ context: NodeContext, _ peerNames: PeerNames) -> HTTPAccess? {
+        let level = context.groups.cluster.settings.monitoring
         guard level != .open else { return nil }
-        var encrypt: HTTPAccess.Encrypt?
-        if let encryption = parts.encryption {
-            encrypt = { trusted in encryption.handler(forBrowser: { if peers.contains(anyOf: $0) { trusted() } }) }
+        var makeTLSHandler: HTTPAccess.MakeTLSHandler?
+        if let encryption = context.encryption {
+            makeTLSHandler = { trusted in encryption.handler(forBrowser: { if peerNames.contains(anyOf: $0) { trusted() } }) }
         }
-        return HTTPAccess(encrypt: encrypt) { path, login in
-            level == .tls || ["/health", "/ready", "/in-service"].contains(path) || parts.sharedInfo.users.allowsStatusCommand(to: login)
+        return HTTPAccess(makeTLSHandler: makeTLSHandler) { path, login in
+            level == .tls || ["/health", "/ready", "/in-service"].contains(path) || context.sharedInfo.users.allowsStatusCommand(to: login)
         }
     }
 
     func use(_ cluster: ClusterDescription) {
-        peers.use(cluster)
+        peerNames.use(cluster)
         server.eventLoop.execute { [monitor] in monitor.value.cluster = cluster }
     }
 

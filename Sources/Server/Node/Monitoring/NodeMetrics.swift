@@ -22,20 +22,20 @@ struct NodeMetrics {
         process: ProcessUsage?
     ) -> String {
         var metrics = NodeMetrics(report: report, disk: disk, commitDurations: commitDurations, settings: settings)
-        metrics.writeNode()
-        metrics.writeCommands()
-        metrics.writeClients()
-        metrics.writeReplicas()
-        metrics.writeFiles()
-        metrics.writePeers()
-        metrics.writeTransport()
+        metrics.writeNodeMetrics()
+        metrics.writeCommandMetrics()
+        metrics.writeClientMetrics()
+        metrics.writeReplicaMetrics()
+        metrics.writeFileMetrics()
+        metrics.writePeerMetrics()
+        metrics.writeTransportMetrics()
         if let process { metrics.write(process) }
         return metrics.metrics.text
     }
 
     private var status: StatusDocument { report.status }
 
-    private mutating func writeNode() {
+    private mutating func writeNodeMetrics() {
         metrics.gauge(
             "decree_node_info", "Always 1; the labels describe the node.",
             [
@@ -59,7 +59,7 @@ struct NodeMetrics {
             })
     }
 
-    private mutating func writeCommands() {
+    private mutating func writeCommandMetrics() {
         let times = report.gateway.latencyMetrics
         let shards = [(String?.none, Int?.none)] + status.shards.enumerated().map { ($1.name, $0) }
         let all = (status.shards.count > CommandLatencyMetrics.shardsWithOwnHistogramsMax ? Array(shards.prefix(1)) : shards).flatMap {
@@ -94,7 +94,7 @@ struct NodeMetrics {
             Double(report.gateway.counters.commandsProcessed))
     }
 
-    private mutating func writeClients() {
+    private mutating func writeClientMetrics() {
         let gateway = report.gateway
         let counters = report.gateway.counters
         metrics.gauge("decree_clients", "Connected clients.", Double(gateway.clientCount))
@@ -131,7 +131,7 @@ struct NodeMetrics {
             ])
     }
 
-    private mutating func writeReplicas() {
+    private mutating func writeReplicaMetrics() {
         /// One sample for each local replica for which `value` is not nil.
         func samplePerShard(_ value: (StatusDocument.Shard) -> Double?) -> [MetricsText.Sample<Double>] {
             status.shards.compactMap { shard in shard.hasReplica ? value(shard).map { .init($0, ("shard", shard.name)) } : nil }
@@ -218,29 +218,29 @@ struct NodeMetrics {
             })
         metrics.gauge(
             "decree_shard_queue_length", "Items in the queues of this node's replica and of its client.",
-            zip(status.shards, report.loads).flatMap { shard, load in
-                load.queues.map { .init(Double($1), ("shard", shard.name), ("queue", $0)) }
+            zip(status.shards, report.queueLengths).flatMap { shard, load in
+                load.lengthsByName.map { .init(Double($1), ("shard", shard.name), ("queue", $0)) }
             })
         metrics.gauge(
             "decree_shard_log_memory_bytes", "Entries of the log in memory.",
-            zip(status.shards, report.loads).map { .init(Double($1.paxosQueueLengths.logBytes), ("shard", $0.name)) })
+            zip(status.shards, report.queueLengths).map { .init(Double($1.paxosQueueLengths.logBytes), ("shard", $0.name)) })
     }
 
-    private mutating func writeFiles() {
+    private mutating func writeFileMetrics() {
         metrics.histogram(
             "decree_ledger_commit_duration_seconds", "How long the commits of a ledger took, each with one sync.",
             status.shards.map { .init(commitDurations[$0.name] ?? DurationHistogram(), ("shard", $0.name)) })
         metrics.gauge(
             "decree_shard_file_bytes", "Size of the replica's files.",
             status.shards.compactMap { shard in disk.replicas[shard.name].map { (shard, $0) } }.flatMap { shard, sizes in
-                sizes.files.map { .init(Double($1), ("shard", shard.name), ("file", $0)) }
+                sizes.sizesByFile.map { .init(Double($1), ("shard", shard.name), ("file", $0)) }
             })
         if let free = disk.freeBytes { metrics.gauge("decree_disk_free_bytes", "Free room on the node's disk.", Double(free)) }
         metrics.gauge(
             "decree_disk_reserve_bytes", "With less free space than this, writes are refused.", Double(settings.diskReserveBytes))
     }
 
-    private mutating func writePeers() {
+    private mutating func writePeerMetrics() {
         func samplePerProtocol(_ datagrams: (StatusDocument.Peer) -> UInt64, _ streams: (StatusDocument.Peer) -> UInt64) -> [MetricsText
             .Sample<Double>]
         {
@@ -263,7 +263,7 @@ struct NodeMetrics {
             status.peers.map { .init(Double($0.queuedBytes), ("peer", $0.node)) })
     }
 
-    private mutating func writeTransport() {
+    private mutating func writeTransportMetrics() {
         let transport = status.transport
         metrics.counter(
             "decree_transport_sent_bytes_total", "Bytes to other nodes.",
@@ -286,17 +286,17 @@ struct NodeMetrics {
     }
 
     private mutating func write(_ process: ProcessUsage) {
-        metrics.counter("process_cpu_seconds_total", "Total user and system CPU time spent in seconds.", process.processorSeconds)
+        metrics.counter("process_cpu_seconds_total", "Total user and system CPU time spent in seconds.", process.cpuSeconds)
         metrics.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", process.residentBytes)
         metrics.gauge("process_virtual_memory_bytes", "Virtual memory size in bytes.", process.virtualBytes)
         metrics.gauge("process_open_fds", "Number of open file descriptors.", Double(process.openFiles))
         metrics.gauge("process_max_fds", "Maximum number of open file descriptors.", process.openFilesMax)
-        metrics.gauge("process_start_time_seconds", "Start time of the process since unix epoch in seconds.", process.startSeconds)
+        metrics.gauge("process_start_time_seconds", "Start time of the process since unix epoch in seconds.", process.startTimeSeconds)
     }
 }
 
 extension ReplicaSizes {
-    fileprivate var files: [(String, UInt64)] {
+    fileprivate var sizesByFile: [(String, UInt64)] {
         [
             ("ledger", ledgerBytes), ("ledger_wal", ledgerWALBytes), ("table", tableBytes), ("table_wal", tableWALBytes),
             ("snapshots", snapshotBytes),
@@ -306,7 +306,7 @@ extension ReplicaSizes {
 
 extension ShardQueueLengths {
     /// Queue lengths by name, in elements and not bytes.
-    fileprivate var queues: [(String, Int)] {
+    fileprivate var lengthsByName: [(String, Int)] {
         [
             ("proposals", queuedProposals), ("reads", readsWaitingAtReplica), ("ledger_reads", ledgerReadsForPeers),
             ("client_writes", unansweredClientWrites),

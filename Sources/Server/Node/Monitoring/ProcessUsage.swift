@@ -5,17 +5,17 @@ import Foundation
 
 /// This process's resource usage, from /proc.
 struct ProcessUsage: Hashable, Sendable {
-    var processorSeconds: Double
+    var cpuSeconds: Double
     var virtualBytes: Double
     var residentBytes: Double
     /// The process's start time, in seconds since 1970.
-    var startSeconds: Double
+    var startTimeSeconds: Double
     var openFiles: Int
     var openFilesMax: Double
 
     /// Reads the current usage. Returns nil if /proc can't be read.
     static func read() -> ProcessUsage? {
-        guard let statistics = text("/proc/self/stat"), let system = text("/proc/stat") else { return nil }
+        guard let statistics = readFile("/proc/self/stat"), let system = readFile("/proc/stat") else { return nil }
         // The program's name, in parentheses, may contain spaces. The first field after it is field 3 of proc(5).
         let fields = (statistics.split(separator: ")").last ?? "").split(separator: " ").map { Double($0) ?? 0 }
         let bootLine = system.split(separator: "\n").first { $0.hasPrefix("btime ") }
@@ -25,8 +25,8 @@ struct ProcessUsage: Hashable, Sendable {
         var limits = rlimit()
         getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limits)
         return ProcessUsage(
-            processorSeconds: (field(14) + field(15)) / ticks, virtualBytes: field(23),
-            residentBytes: field(24) * Double(sysconf(Int32(_SC_PAGESIZE))), startSeconds: bootSeconds + field(22) / ticks,
+            cpuSeconds: (field(14) + field(15)) / ticks, virtualBytes: field(23),
+            residentBytes: field(24) * Double(sysconf(Int32(_SC_PAGESIZE))), startTimeSeconds: bootSeconds + field(22) / ticks,
             openFiles: (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count) ?? 0,
             openFilesMax: Double(limits.rlim_cur))
     }
@@ -38,8 +38,8 @@ struct ProcessUsage: Hashable, Sendable {
         ]
         let processor: [(String, String)] = [(RUSAGE_SELF, ""), (RUSAGE_CHILDREN, "_children")].flatMap {
             who, suffix -> [(String, String)] in
-            let used = resources(of: who.rawValue)
-            return [("used_cpu_sys" + suffix, seconds(used.ru_stime)), ("used_cpu_user" + suffix, seconds(used.ru_utime))]
+            let used = resourceUsage(of: who.rawValue)
+            return [("used_cpu_sys" + suffix, secondsText(used.ru_stime)), ("used_cpu_user" + suffix, secondsText(used.ru_utime))]
         }
         return [("Server", server), ("Memory", memoryFields), ("CPU", processor)]
     }
@@ -47,12 +47,12 @@ struct ProcessUsage: Hashable, Sendable {
     /// The memory fields for `INFO`. They do not use `ProcessUsage.read`, whose cost grows with the number of open files.
     private static var memoryFields: [(String, String)] {
         let pageBytes = sysconf(Int32(_SC_PAGESIZE))
-        let residentPages = text("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
+        let residentPages = readFile("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
         let resident = residentPages * pageBytes
         // `used_memory` must come first: `redis-cli --stat` takes the first field whose name begins with that.
         let sizes: [(String, Int)] = [
             ("used_memory", resident), ("used_memory_rss", resident),
-            ("used_memory_peak", max(resources(of: RUSAGE_SELF.rawValue).ru_maxrss * 1024, resident)),
+            ("used_memory_peak", max(resourceUsage(of: RUSAGE_SELF.rawValue).ru_maxrss * 1024, resident)),
             ("total_system_memory", sysconf(Int32(_SC_PHYS_PAGES)) * pageBytes),
         ]
         let fields: [(String, String)] = sizes.flatMap { name, size -> [(String, String)] in
@@ -62,15 +62,15 @@ struct ProcessUsage: Hashable, Sendable {
         return fields + [("mem_fragmentation_ratio", "1.00")]
     }
 
-    private static func resources(of who: Int32) -> rusage {
-        var resources = rusage()
-        getrusage(who, &resources)
-        return resources
+    private static func resourceUsage(of who: Int32) -> rusage {
+        var resourceUsage = rusage()
+        getrusage(who, &resourceUsage)
+        return resourceUsage
     }
 
-    private static func seconds(_ time: timeval) -> String { String(format: "%ld.%06ld", time.tv_sec, time.tv_usec) }
+    private static func secondsText(_ time: timeval) -> String { String(format: "%ld.%06ld", time.tv_sec, time.tv_usec) }
 
-    private static func text(_ path: String) -> String? {
+    private static func readFile(_ path: String) -> String? {
         FileManager.default.contents(atPath: path).map { String(decoding: $0, as: UTF8.self) }
     }
 }

@@ -68,7 +68,7 @@ extension StatusPageModel {
                 let shard = node.status?.shards.first
                 return Replica(
                     node: node.name, isLeader: shard?.role == "leader", holdsReadLease: shard?.holdsReadLease == true,
-                    state: row.cell(node, name)[0],
+                    state: row.replicaLines(node, name)[0],
                     lag: leader?.followers.first { $0.node == node.name }?.lag ?? 0, rate: traffic[node.name]?.shards[name])
             }
             return Shard(

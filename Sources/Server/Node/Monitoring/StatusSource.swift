@@ -45,36 +45,36 @@ final class StatusSource: NodeStatusProvider {
     var map = StatusDocument.Map()
     /// The map's identity, or 0 while the node does not know it.
     var mapIdentity: UInt64 = 0
-    private let parts: NodeContext
+    private let context: NodeContext
     private let shards: NodeShards
     private let startedAt = WallClock.microseconds()
 
-    init(_ parts: NodeContext, shards: NodeShards) {
-        self.parts = parts
+    init(_ context: NodeContext, shards: NodeShards) {
+        self.context = context
         self.shards = shards
     }
 
     private var cluster: ClusterDescription { shards.groups.cluster }
 
     func statusJSON(completion: @escaping (String) -> Void) {
-        parts.disk.refresh()
+        context.disk.startScan()
         gatherStatus { document, _ in completion(JSONText.of(document)) }
     }
 
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
-        parts.disk.refresh()
-        gatherStatus { [self] document, _ in completion(Self.infoSections(document) + nodeSections(document)) }
+        context.disk.startScan()
+        gatherStatus { [self] document, _ in completion(Self.infoSections(document) + nodeInfoSections(document)) }
     }
 
-    func resetStatistics() { parts.storage.keyExpiryStatistics.reset() }
+    func resetStatistics() { context.storage.keyExpiryStatistics.reset() }
 
     /// The node's fields for `INFO`. The ledgers are reported as Redis's append-only file.
-    private func nodeSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
-        let expired = parts.storage.keyExpiryStatistics.counts
-        let ledgerBytes = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledgerBytes + $1.ledgerWALBytes }
+    private func nodeInfoSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
+        let expired = context.storage.keyExpiryStatistics.counts
+        let ledgerBytes = context.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledgerBytes + $1.ledgerWALBytes }
         let canWrite = document.shards.allSatisfy { $0.hasRoom != false && $0.stall == nil }
         return [
-            ("Server", [("run_id", parts.sharedInfo.runID)]),
+            ("Server", [("run_id", context.sharedInfo.runID)]),
             ("Persistence", [("aof_last_write_status", canWrite ? "ok" : "err"), ("aof_current_size", String(ledgerBytes))]),
             ("Stats", [("expired_keys", String(expired.keys)), ("expired_fields", String(expired.fields))]),
             // Redis's name for the same number.
@@ -106,7 +106,8 @@ final class StatusSource: NodeStatusProvider {
 
     /// Collects the status, and what else `/metrics` and the status page need.
     func report(of gateway: Gateway, completion: @escaping (NodeReport) -> Void) {
-        gatherStatus { document, loads in gateway.collectStatistics { completion(NodeReport(status: document, loads: loads, gateway: $0)) }
+        gatherStatus { document, queueLengths in
+            gateway.collectStatistics { completion(NodeReport(status: document, queueLengths: queueLengths, gateway: $0)) }
         }
     }
 
@@ -126,31 +127,31 @@ final class StatusSource: NodeStatusProvider {
     }
 
     private func document(_ states: [ShardID: ShardState], _ peers: [PeerStatus], _ counters: TransportCounters) -> StatusDocument {
-        let sizes = parts.disk.sizes.replicas
-        var document = StatusComposer(cluster).document(of: parts.node, map: map, peers: peers, counters) { shard in
+        let sizes = context.disk.sizes.replicas
+        var document = StatusComposer(cluster).document(of: context.node, map: map, peers: peers, counters) { shard in
             // Another loop may not know a new shard yet.
-            StatusComposer.Group(
+            StatusComposer.GroupInfo(
                 report: states[shard.id]?.report, remoteLeader: states[shard.id]?.remoteLeader, fileBytes: sizes[shard.name]?.totalBytes)
         }
         document.map?.identity = mapIdentity == 0 ? nil : hexadecimal(mapIdentity)
         for (index, shard) in cluster.shards.enumerated() where document.shards[index].hasReplica {
-            guard let files = parts.storage.replica(ofShard: shards.groups.ordinal(shard.id)) else { continue }
+            guard let files = context.storage.replica(ofShard: shards.groups.ordinal(shard.id)) else { continue }
             document.shards[index].stall = files.ledger.currentWriteStall?.blockerDescription ?? files.table.writerStall?.blockerDescription
-            document.shards[index].longReader = parts.disk.sizes.readers.byShard[shard.name]
+            document.shards[index].longReader = context.disk.sizes.longReaders.descriptionsByShard[shard.name]
             guard document.shards[index].hasKeys else { continue }
             document.shards[index].keyCount = files.table.keyCount
             document.shards[index].tableBytes = sizes[shard.name].map { $0.tableBytes + $0.tableWALBytes }
         }
         for (index, shard) in cluster.shards.enumerated() where states[shard.id]?.isReopening == true {
             let ordinal = shards.groups.ordinal(shard.id)
-            document.shards[index].stoppedByDamage = parts.storage.closedReplicas.stopReason(of: ordinal)
+            document.shards[index].stoppedByDamage = context.storage.closedReplicas.stopReason(of: ordinal)
             guard document.shards[index].stoppedByDamage == nil else { continue }
             document.shards[index].isCheckingTable = true
-            document.shards[index].checkProgress = parts.storage.closedReplicas.progress(of: ordinal)
+            document.shards[index].checkProgress = context.storage.closedReplicas.progress(of: ordinal)
         }
-        document.tableFailures = parts.storage.rebuildCount
-        document.backupAgeSeconds = parts.sharedInfo.backupAge.map { Int64($0.milliseconds / 1000) }
-        document.certificate = parts.encryption.map { StatusDocument.Certificate($0.expiry) }
+        document.tableFailures = context.storage.rebuildCount
+        document.backupAgeSeconds = context.sharedInfo.backupAge.map { Int64($0.milliseconds / 1000) }
+        document.certificate = context.encryption.map { StatusDocument.Certificate($0.expiry) }
         document.processID = getpid()
         document.clockMilliseconds = WallClock.microseconds() / 1000
         document.uptimeSeconds = Int64((WallClock.microseconds() &- startedAt) / 1_000_000)
@@ -164,6 +165,6 @@ final class StatusSource: NodeStatusProvider {
 struct NodeReport: Sendable {
     let status: StatusDocument
     /// The queue lengths of each shard, in the order of `status.shards`.
-    let loads: [ShardQueueLengths]
+    let queueLengths: [ShardQueueLengths]
     let gateway: GatewayStatistics
 }

@@ -6,13 +6,13 @@ import Synchronization
 /// Tracks the replicas that are closed, either permanently or while their files are checked or rebuilt. Checks and rebuilds run in the
 /// background, report their progress, and are interrupted when the node stops. Replicas are keyed by their ordinals in `NodeGroups`.
 final class ClosedReplicas: Sendable {
-    private struct Check {
+    private struct ClosedReplica {
         /// The path of the replica's table when it was closed.
         let path: String?
         /// The reopening's progress, or what blocks it.
         var progress: String?
         var hasRepaired = false
-        var loggedAt: ContinuousClock.Instant?
+        var lastLogTime: ContinuousClock.Instant?
         /// Set if the replica can't be repaired, and stays closed.
         var stopReason: String?
     }
@@ -23,7 +23,7 @@ final class ClosedReplicas: Sendable {
     /// The maximum number of integrity checks that run in parallel. Each takes a CPU core, and a cache of 32 MiB.
     private static let concurrentChecksMax = 4
 
-    private let checks = Mutex<[Int: Check]>([:])
+    private let replicasByOrdinal = Mutex<[Int: ClosedReplica]>([:])
     private let reopeningQueue = OperationQueue()
     private let isStoppingFlag = Atomic(false)
 
@@ -31,27 +31,31 @@ final class ClosedReplicas: Sendable {
         reopeningQueue.maxConcurrentOperationCount = min(max(ProcessInfo.processInfo.activeProcessorCount / 2, 1), Self.concurrentChecksMax)
     }
 
-    var ordinals: [Int] { checks.withLock { $0.keys.sorted() } }
+    var ordinals: [Int] { replicasByOrdinal.withLock { $0.keys.sorted() } }
     var isStopping: Bool { isStoppingFlag.load(ordering: .relaxed) }
 
     /// Describes the progress of the replica's check. Nil until the check has begun.
-    func progress(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.progress } }
+    func progress(of ordinal: Int) -> String? { replicasByOrdinal.withLock { $0[ordinal]?.progress } }
 
-    func add(_ ordinal: Int, table path: String?) { checks.withLock { $0[ordinal] = Check(path: path) } }
+    func add(_ ordinal: Int, table path: String?) { replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: path) } }
 
-    func recordStop(of ordinal: Int, because reason: String) { checks.withLock { $0[ordinal] = Check(path: nil, stopReason: reason) } }
+    func recordStop(of ordinal: Int, because reason: String) {
+        replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: nil, stopReason: reason) }
+    }
 
-    func stopReason(of ordinal: Int) -> String? { checks.withLock { $0[ordinal]?.stopReason } }
+    func stopReason(of ordinal: Int) -> String? { replicasByOrdinal.withLock { $0[ordinal]?.stopReason } }
 
-    func recordBlocker(of ordinal: Int, _ cause: String) { checks.withLock { $0[ordinal]?.progress = "it waits, since \(cause)" } }
+    func recordBlocker(of ordinal: Int, _ cause: String) {
+        replicasByOrdinal.withLock { $0[ordinal]?.progress = "it waits, since \(cause)" }
+    }
 
     /// Whether reopening rebuilt the replica's table or ledger.
     func hasRebuilt(_ ordinal: Int, nowUsing table: String) -> Bool {
-        checks.withLock { $0[ordinal]?.path != table || $0[ordinal]?.hasRepaired == true }
+        replicasByOrdinal.withLock { $0[ordinal]?.path != table || $0[ordinal]?.hasRepaired == true }
     }
 
     /// Records that the replica is open again, or gone.
-    func remove(_ ordinal: Int) { checks.withLock { $0[ordinal] = nil } }
+    func remove(_ ordinal: Int) { replicasByOrdinal.withLock { $0[ordinal] = nil } }
 
     /// Returns a handler that lets only small files be checked or repaired during startup. A larger replica is recorded, and opened later.
     func startupCheckHandler(of ordinal: Int) -> StorageEnvironment.IntegrityCheckHandler {
@@ -65,11 +69,11 @@ final class ClosedReplicas: Sendable {
     func progressHandler(of ordinal: Int, log: Logger) -> StorageEnvironment.IntegrityCheckHandler {
         { [self] progress in
             let now = ContinuousClock.now
-            let isLogged = checks.withLock { checks in
-                checks[ordinal]?.progress = progress.description
-                if progress.step == .repair { checks[ordinal]?.hasRepaired = true }
-                if let last = checks[ordinal]?.loggedAt, now - last < Self.logInterval { return false }
-                checks[ordinal]?.loggedAt = now
+            let isLogged = replicasByOrdinal.withLock { replicasByOrdinal in
+                replicasByOrdinal[ordinal]?.progress = progress.description
+                if progress.step == .repair { replicasByOrdinal[ordinal]?.hasRepaired = true }
+                if let last = replicasByOrdinal[ordinal]?.lastLogTime, now - last < Self.logInterval { return false }
+                replicasByOrdinal[ordinal]?.lastLogTime = now
                 return true
             }
             if isLogged { log.notice("checks \(progress.tablePath) before it serves: \(progress)") }
@@ -81,7 +85,7 @@ final class ClosedReplicas: Sendable {
     func enqueue(_ opening: @escaping @Sendable () -> Void) { reopeningQueue.addOperation { [self] in if !isStopping { opening() } } }
 
     /// Interrupts the running checks. The next start runs the unfinished ones again.
-    func interrupt() { isStoppingFlag.store(true, ordering: .relaxed) }
+    func interruptChecks() { isStoppingFlag.store(true, ordering: .relaxed) }
 
     func waitForReopenings() { reopeningQueue.waitUntilAllOperationsAreFinished() }
 }

@@ -14,7 +14,7 @@ package protocol ShardHostPort: AnyObject {
 
     /// Creates the group's server. Returns nil unless the replica's files are open.
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer?
-    func makeAccess(settings: ShardServer.Settings) -> ShardAccess
+    func makeShardAccess(settings: ShardServer.Settings) -> ShardAccess
     /// Returns the executor that the router uses for a shard of this loop. The simulator wraps it, so that a simulated crash disables it.
     func executor(for shard: ShardAccess) -> any CommandExecutor
     /// Runs `work` on the group's server, if there is one, after its pending storage completions.
@@ -32,7 +32,7 @@ package protocol ShardHostPort: AnyObject {
     /// Deletes the files of a shard that this process never opened.
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void)
 
-    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
+    func perform(_ request: NodeAdminRequest, completion: @escaping (AdministrationReply) -> Void)
     func report(_ notice: Notice, of server: ShardServer, at ordinal: Int)
     func report(_ problem: ShardProblem, of shard: ShardDescription)
     func log(_ text: String, about shard: ShardDescription)

@@ -5,7 +5,7 @@ import NIOCore
 final class IterationEndBatcher {
     private let eventLoop: NIOIsolatedEventLoop
     private var pendingShards = CircularBuffer<LoopTiming>()
-    private var followUps = CircularBuffer<() -> Void>()
+    private var endOfRoundWork = CircularBuffer<() -> Void>()
     private var isScheduled: Bool = false
     private var isRunning: Bool = false
 
@@ -13,27 +13,27 @@ final class IterationEndBatcher {
 
     func add(_ timing: LoopTiming) {
         pendingShards.append(timing)
-        schedule()
+        scheduleRound()
     }
 
     /// Runs `work` at the end of the current round. If no round is running, it schedules one.
     func runAtEndOfRound(_ work: @escaping () -> Void) {
-        followUps.append(work)
-        if !isRunning { schedule() }
+        endOfRoundWork.append(work)
+        if !isRunning { scheduleRound() }
     }
 
-    private func schedule() {
+    private func scheduleRound() {
         guard !isScheduled else { return }
         isScheduled = true
-        eventLoop.execute { [self] in run() }
+        eventLoop.execute { [self] in runRound() }
     }
 
-    private func run() {
+    private func runRound() {
         isScheduled = false
         isRunning = true
         // The count is read once, so a shard that is added during this loop waits for the next round.
         for _ in 0..<pendingShards.count { pendingShards.removeFirst().finishIteration() }
         isRunning = false
-        while let work = followUps.popFirst() { work() }
+        while let work = endOfRoundWork.popFirst() { work() }
     }
 }

@@ -65,7 +65,7 @@ package final class LineOutput: Sendable {
     // MARK: On the queue
 
     private func writeQueuedLine(_ line: [UInt8]) {
-        let isOut = reportLoss() && send(line)
+        let isOut = reportLoss() && tryWrite(line)
         let shouldReportLossNow = state.withLock { state in
             if !isOut { state.lostLineCount += 1 }
             state.queuedBytes -= line.count
@@ -82,12 +82,12 @@ package final class LineOutput: Sendable {
     private func reportLoss() -> Bool {
         let (lostLineCount, lossReason) = state.withLock { ($0.lostLineCount, $0.lossReason) }
         guard lostLineCount > 0 else { return true }
-        guard send(Array((makeLossReport(lostLineCount, lossReason) + "\n").utf8)) else { return false }
+        guard tryWrite(Array((makeLossReport(lostLineCount, lossReason) + "\n").utf8)) else { return false }
         state.withLock { $0.lostLineCount = 0 }
         return true
     }
 
-    private func send(_ line: [UInt8]) -> Bool {
+    private func tryWrite(_ line: [UInt8]) -> Bool {
         let bytes = state.withLock { $0.isMidLine } ? [UInt8(ascii: "\n")] + line : line
         var sent = 0
         while sent < bytes.count {

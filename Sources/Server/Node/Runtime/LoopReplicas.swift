@@ -13,7 +13,7 @@ import NIOCore
 
 /// Connects one event loop's `ShardHost` to the node's files, timers, network and log. Confined to that loop.
 final class LoopReplicas {
-    private let parts: NodeContext
+    private let context: NodeContext
     private let shards: NodeShards
     private let network: any NetworkPort
     private let eventLoop: any EventLoop
@@ -21,52 +21,52 @@ final class LoopReplicas {
     private let iterationEndBatcher: IterationEndBatcher
     private let elections: ElectionLimiter
     /// The shard whose genesis checksum identifies the cluster. A node without a replica of it does not know the cluster's identity.
-    private let identifyingShard: ShardID?
+    private let shardIdentifyingCluster: ShardID?
     /// The timers of each local replica's server, by ordinal.
-    private var timings: [Int: LoopTiming] = [:]
+    private var serverTimings: [Int: LoopTiming] = [:]
     /// When each shard's previous server was closed. A lease that it granted may still be valid.
     private var serverCloseTimes: [Int: Instant] = [:]
-    private var accessTimings: [LoopTiming] = []
+    private var shardAccessTimings: [LoopTiming] = []
 
     /// The node-wide limit on groups that run for election at the same time. Each event loop gets a share of at least a few, so that one
     /// group without a quorum can't block all others.
-    private static let candidatesMax: Int = 32
+    private static let concurrentElectionsMax: Int = 32
 
-    init(_ parts: NodeContext, shards: NodeShards) {
-        self.parts = parts
+    init(_ context: NodeContext, shards: NodeShards) {
+        self.context = context
         self.shards = shards
         network = shards.transport ?? TransportOnOtherLoop(from: shards)
-        elections = ElectionLimiter(concurrentCandidatesMax: max(Self.candidatesMax / parts.groups.loopCount, 4))
+        elections = ElectionLimiter(concurrentCandidatesMax: max(Self.concurrentElectionsMax / context.groups.loopCount, 4))
         eventLoop = shards.loop.eventLoop
         sharedTimer = SharedLoopTimer(eventLoop: eventLoop)
         iterationEndBatcher = IterationEndBatcher(eventLoop: eventLoop)
-        identifyingShard = parts.groups.cluster.history.identifyingShard
+        shardIdentifyingCluster = context.groups.cluster.history.shardIdentifyingCluster
         let now = BootClock.now
-        elections.recordNodeStartup(took: now - parts.storage.directoryLockedAt, at: now)
+        elections.recordNodeStartup(took: now - context.storage.directoryLockedAt, at: now)
         shards.heartbeats = shards.transport.map(makeHeartbeats)
     }
 
     func makeHost() -> ShardHost {
         var limits = ShardLimits()
-        limits.logSlotsKeptForCatchUp = parts.groups.cluster.settings.logSlots
+        limits.logSlotsKeptForCatchUp = context.groups.cluster.settings.retainedLogSlots
         var group = DecreePaxos.Settings()
-        let share = parts.storage.writeBudget.bytesPerReplicaAllowingForSplits
+        let share = context.storage.writeBudget.bytesPerReplicaAllowingForSplits
         group.retainedBytesMax = min(group.retainedBytesMax, share)
         group.followerLogBytesMax = 4 * share
         let host = ShardHost(
-            node: parts.node.id, table: shards.table, groupSettings: group, limits: limits, port: self, otherLoops: shards)
+            node: context.node.id, table: shards.table, groupSettings: group, limits: limits, port: self, otherLoops: shards)
         shards.host = host
         return host
     }
 
     func stop() {
         sharedTimer.stop()
-        for timing in Array(timings.values) + accessTimings { timing.stop() }
+        for timing in Array(serverTimings.values) + shardAccessTimings { timing.stop() }
     }
 
     private func makeHeartbeats(_ transport: PeerTransport) -> NodeHeartbeats {
         NodeHeartbeats(
-            parts.leases, timing: LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer),
+            context.leases, timing: LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer),
             send: { [unowned transport] in transport.send($0, to: $1) },
             wake: { [unowned shards] ordinal in
                 shards.on(shards.loopIndexes[ordinal]) { owner in owner.withServer(ordinal) { $0.endQuiescence() } }
@@ -88,27 +88,27 @@ extension LoopReplicas: ShardHostPort {
     }
 
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer? {
-        guard let replica = parts.storage.replica(ofShard: ordinal) else { return nil }
+        guard let replica = context.storage.replica(ofShard: ordinal) else { return nil }
         let timing = LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer)
-        timings[ordinal] = timing
+        serverTimings[ordinal] = timing
         let server = ShardServer(
             settings: settings, recovered: replica.ledgerState, appliedUpTo: replica.backgroundReplayLastSlot,
             rolledUpTo: replica.appliedUpToAtOpen,
-            earlierProcessesEndedBy: serverCloseTimes[ordinal] ?? parts.storage.directoryLockedAt, ledger: replica.ledger,
+            earlierProcessesEndedBy: serverCloseTimes[ordinal] ?? context.storage.directoryLockedAt, ledger: replica.ledger,
             table: replica.table,
             snapshots: replica.snapshots,
-            procedures: parts.scripts.port(for: settings.possiblyServedKeyRanges, on: eventLoop), network: network, timing: timing,
-            client: client, elections: elections, leases: parts.leases, ordinal: ordinal)
-        shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
-        publishIdentity(of: server)
+            procedures: context.scripts.port(for: settings.possiblyServedKeyRanges, on: eventLoop), network: network, timing: timing,
+            client: client, elections: elections, leases: context.leases, ordinal: ordinal)
+        shards.crossLoopReads[ordinal] = CrossLoopReadHandle(lease: server.readLease, table: replica.table)
+        publishClusterIdentity(of: server)
         timing.onIterationEnd = { [unowned shards] in shards.withServer(ordinal) { $0.endEventLoopIteration() } }
         timing.onDeadline = { [unowned shards] in shards.withServer(ordinal) { $0.wakeTimerFired() } }
         return server
     }
 
-    func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
+    func makeShardAccess(settings: ShardServer.Settings) -> ShardAccess {
         let timing = LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer)
-        accessTimings.append(timing)
+        shardAccessTimings.append(timing)
         let shard = ShardAccess(settings: settings, network: network, timing: timing)
         timing.onIterationEnd = { [unowned shard] in shard.endEventLoopIteration() }
         timing.onDeadline = { [unowned shard] in shard.handleTimerFired() }
@@ -120,35 +120,35 @@ extension LoopReplicas: ShardHostPort {
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) { shards.withServer(ordinal, work) }
 
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void) {
-        parts.storage.addReplica(ofShard: ordinal, of: groups, isWitness: isWitness, completion: bindToLoop(completion))
+        context.storage.addReplica(ofShard: ordinal, of: groups, isWitness: isWitness, completion: bindToLoop(completion))
     }
 
-    func canQuarantine(_ shard: ShardDescription) -> Bool { parts.storage.canQuarantine(shard) }
+    func canQuarantine(_ shard: ShardDescription) -> Bool { context.storage.canQuarantine(shard) }
 
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     {
-        parts.storage.removeReplica(ofShard: ordinal, of: groups, keepsFiles: keepsFiles, completion: releaseServer(ordinal, completion))
+        context.storage.removeReplica(ofShard: ordinal, of: groups, keepsFiles: keepsFiles, completion: releaseServer(ordinal, completion))
     }
 
     func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ReplicaReopenCause, completion: @escaping () -> Void) {
-        let log = NodeLog.forShard(groups.all[ordinal].name, parts.log)
+        let log = NodeLog.forShard(groups.all[ordinal].name, context.log)
         switch cause {
         case .damage(let reason): log.error("\(reason); the replica stops, to check its files or to make them again")
         case .oversizedBatch: log.warning("the pending writes no longer fit on the disk; the replica opens again, to write them in parts")
         }
         let closed = releaseServer(ordinal) { (_: Void) in completion() }
-        parts.storage.closeReplica(ofShard: ordinal) { closed(()) }
+        context.storage.closeReplica(ofShard: ordinal) { closed(()) }
     }
 
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void) {
-        parts.storage.reopenReplica(ofShard: ordinal, of: groups, completion: bindToLoop(completion))
+        context.storage.reopenReplica(ofShard: ordinal, of: groups, completion: bindToLoop(completion))
     }
 
     /// Releases a server's timers and shared reads. Returns the callback for storage to call once the files are closed.
     private func releaseServer<Value: Sendable>(_ ordinal: Int, _ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
-        timings.removeValue(forKey: ordinal)?.stop()
+        serverTimings.removeValue(forKey: ordinal)?.stop()
         serverCloseTimes[ordinal] = BootClock.now
-        shards.sharedReads[ordinal] = nil
+        shards.crossLoopReads[ordinal] = nil
         shards.rolesChanged()
         return bindToLoop { [shards] result in
             shards.discardCompletions(ordinal)
@@ -157,31 +157,31 @@ extension LoopReplicas: ShardHostPort {
     }
 
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void) {
-        parts.storage.removeFolder(of: shard, completion: bindToLoop(completion))
+        context.storage.removeFolder(of: shard, completion: bindToLoop(completion))
     }
 
-    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void) {
-        parts.requests.add(request, answer: bindToLoop(completion))
+    func perform(_ request: NodeAdminRequest, completion: @escaping (AdministrationReply) -> Void) {
+        context.requests.add(request, answer: bindToLoop(completion))
     }
 
     func report(_ notice: Notice, of server: ShardServer, at ordinal: Int) {
-        if notice == .groupBootstrapped || notice == .joined { parts.storage.recordMembership(shard: ordinal) }
+        if notice == .groupBootstrapped || notice == .joined { context.storage.recordMembership(shard: ordinal) }
         // Log member change requests at debug level: `decree apply` sends several a second, and gets the answers directly.
         let level: Logger.Level = if case .membersWanted = notice { .debug } else { .notice }
-        NodeLog.forShard(server.settings.shard.name, parts.log).log(level: level, "\(NoticeText.of(notice, shards.groups.cluster))")
-        publishIdentity(of: server)
+        NodeLog.forShard(server.settings.shard.name, context.log).log(level: level, "\(NoticeText.of(notice, shards.groups.cluster))")
+        publishClusterIdentity(of: server)
         shards.rolesChanged()
     }
 
     func report(_ problem: ShardProblem, of shard: ShardDescription) {
-        NodeLog.forShard(shard.name, parts.log).error("\(NoticeText.of(problem, shards.groups.cluster))")
+        NodeLog.forShard(shard.name, context.log).error("\(NoticeText.of(problem, shards.groups.cluster))")
     }
 
-    private func publishIdentity(of server: ShardServer) {
+    private func publishClusterIdentity(of server: ShardServer) {
         let id = server.settings.shard.id
-        if id == identifyingShard { shards.setClusterIdentity(by: server.genesisChecksum) }
+        if id == shardIdentifyingCluster { shards.setClusterIdentity(by: server.genesisChecksum) }
         if id == ClusterDescription.mapID { shards.setMapGenesis(by: server.genesisChecksum) }
     }
 
-    func log(_ text: String, about shard: ShardDescription) { NodeLog.forShard(shard.name, parts.log).notice("\(text)") }
+    func log(_ text: String, about shard: ShardDescription) { NodeLog.forShard(shard.name, context.log).notice("\(text)") }
 }

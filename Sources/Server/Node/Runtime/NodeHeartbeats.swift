@@ -18,15 +18,15 @@ final class NodeHeartbeats {
         timing.wake(at: timing.now)
     }
 
-    func received(_ message: NodeMessage, from node: NodeID) { perform(leases.received(message, from: node, timing)) }
+    func received(_ message: NodeMessage, from node: NodeID) { handleOutput(leases.received(message, from: node, timing)) }
 
     private func tick() {
         let interval = leases.tickInterval.nanoseconds
         timing.wake(at: Instant(nanoseconds: (timing.now.nanoseconds / interval + 1) * interval))
-        perform(leases.tick(timing))
+        handleOutput(leases.tick(timing))
     }
 
-    private func perform(_ output: NodeLeases.Output) {
+    private func handleOutput(_ output: NodeLeases.Output) {
         for (message, node) in output.messages { send(message, node) }
         for number in output.wake { wake(Int(number)) }
     }

@@ -9,7 +9,7 @@ struct NodeLog: LogHandler {
     var logLevel: Logger.Level
     let label: String
 
-    static func make(node: String, _ settings: LogSettings) -> Logger {
+    static func makeLogger(node: String, _ settings: LogSettings) -> Logger {
         LogLine.use(settings.form, node: node)
         return Logger(label: node) { NodeLog(logLevel: Logger.Level(rawValue: settings.level.rawValue) ?? .notice, label: $0) }
     }

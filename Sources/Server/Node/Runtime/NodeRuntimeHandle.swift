@@ -20,40 +20,40 @@ final class NodeRuntimeHandle: Sendable {
     private let lastRequestNumber = Atomic<UInt64>(0)
     private let loops: LoopSet
     private let runtimes: [NIOLoopBound<NodeRuntime>]
-    private let parts: NodeContext
+    private let context: NodeContext
     /// The current groups, or nil once the node is stopping.
     private let groups: Mutex<NodeGroups?>
 
-    private init(group: MultiThreadedEventLoopGroup, loops: LoopSet, runtimes: [NIOLoopBound<NodeRuntime>], parts: NodeContext) {
+    private init(group: MultiThreadedEventLoopGroup, loops: LoopSet, runtimes: [NIOLoopBound<NodeRuntime>], context: NodeContext) {
         self.group = group
         self.loops = loops
         self.runtimes = runtimes
-        self.parts = parts
-        groups = Mutex(parts.groups)
+        self.context = context
+        groups = Mutex(context.groups)
     }
 
-    var sharedInfo: SharedNodeInfo { parts.sharedInfo }
+    var sharedInfo: SharedNodeInfo { context.sharedInfo }
 
     private var first: NIOLoopBound<NodeRuntime> { runtimes[LoopPlacement.firstLoop] }
 
     /// Creates the event loops, and starts the node on them. Throws if a port can't be opened.
     static func start(
-        _ parts: NodeContext, map: ClusterMap?, clientsMax: Int, users: Users, awaitsUsers: Bool
+        _ context: NodeContext, map: ClusterMap?, clientsMax: Int, users: Users, awaitsUsers: Bool
     ) async throws -> NodeRuntimeHandle {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: parts.groups.loopCount)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: context.groups.loopCount)
         let loops = LoopSet(Array(group.makeIterator()))
         var limits = GatewayLimits()
         limits.clientsMax = clientsMax
-        let gateway = SharedGatewayState(loops: loops, settings: parts.groups.cluster.settings, limits: limits, worker: GatewayWorker())
+        let gateway = SharedGatewayState(loops: loops, settings: context.groups.cluster.settings, limits: limits, worker: GatewayWorker())
         let shards = PerLoop<NodeShards>(loops)
         let made = loops.eventLoops.enumerated().map { index, eventLoop in
             eventLoop.submit {
-                let runtime = NodeRuntime(parts, loop: Loop(index, of: loops), group: group, shards: shards, gateway: gateway)
+                let runtime = NodeRuntime(context, loop: Loop(index, of: loops), group: group, shards: shards, gateway: gateway)
                 return NIOLoopBound(runtime, eventLoop: eventLoop)
             }
         }
         let runtimes = try await EventLoopFuture.whenAllSucceed(made, on: loops.eventLoops[LoopPlacement.firstLoop]).get()
-        let handle = NodeRuntimeHandle(group: group, loops: loops, runtimes: runtimes, parts: parts)
+        let handle = NodeRuntimeHandle(group: group, loops: loops, runtimes: runtimes, context: context)
         try await handle.use(users)?.get()
         if awaitsUsers { try await handle.first.eventLoop.submit { handle.first.value.gateway.holdCommandsUntilUsersLoad() }.get() }
         // Publish the map's epoch before any connection opens. A peer that is sent no epoch may shut itself down (`SecondCluster`).
@@ -109,16 +109,16 @@ final class NodeRuntimeHandle: Sendable {
     /// Adopts changed nodes and shards while the node serves. Calls must not overlap each other or `stop`.
     func use(_ cluster: ClusterDescription, clusterFileText: String) async {
         guard let former = groups.withLock({ $0 }) else { return }
-        let adoption = MapAdoption(from: former, to: cluster, at: parts.node.id)
+        let adoption = MapAdoption(from: former, to: cluster, at: context.node.id)
         for step in adoption.steps {
             switch step {
             case .prepare: await onEveryLoop { $0.prepare(adoption.groups, clusterFileText: clusterFileText) }
             case .addReplica(let ordinal): await addReplica(ordinal, named: adoption.groups.all[ordinal].name)
-            case .route: await onEveryLoop { $0.host.route() }
+            case .routeToNewShards: await onEveryLoop { $0.host.routeToNewShards() }
             }
         }
         groups.withLock { $0 = adoption.groups }
-        parts.disk.use(shardNames: cluster.shards.map(\.name))
+        context.disk.use(shardNames: cluster.shards.map(\.name))
     }
 
     private func addReplica(_ ordinal: Int, named name: String) async {
@@ -126,7 +126,7 @@ final class NodeRuntimeHandle: Sendable {
             first.eventLoop.execute { [first] in first.value.host.addReplica(ordinal) { added.resume(returning: $0) } }
         }
         guard case .refused(let text) = reply else { return }
-        NodeLog.forShard(name, parts.log).error("has no replica here until decree apply runs again: \(text)")
+        NodeLog.forShard(name, context.log).error("has no replica here until decree apply runs again: \(text)")
     }
 
     /// Removes the shard's replica. Returns false while its group may still need it.

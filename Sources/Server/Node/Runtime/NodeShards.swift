@@ -21,14 +21,14 @@ final class NodeShards: LoopMember {
     weak var unreachableShardProbe: UnreachableShardProbe?
     var heartbeats: NodeHeartbeats?
     /// The handles through which other event loops read this loop's replicas directly, by ordinal.
-    var sharedReads: [Int: SharedReads] = [:]
+    var crossLoopReads: [Int: CrossLoopReadHandle] = [:]
 
-    init(_ parts: NodeContext, loop: Loop, members: PerLoop<NodeShards>) {
+    init(_ context: NodeContext, loop: Loop, members: PerLoop<NodeShards>) {
         self.loop = loop
         self.members = members
-        table = GroupTable(parts.groups, loopIndex: loop.index)
-        table.reopeningOrdinals = Set(parts.storage.closedReplicas.ordinals.filter(table.owns))
-        mailbox = parts.mailboxes[loop.index]
+        table = GroupTable(context.groups, loopIndex: loop.index)
+        table.reopeningOrdinals = Set(context.storage.closedReplicas.ordinals.filter(table.owns))
+        mailbox = context.mailboxes[loop.index]
         members.add(self, on: loop)
     }
 

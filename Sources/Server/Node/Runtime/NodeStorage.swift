@@ -31,7 +31,7 @@ final class NodeStorage: Sendable {
     }
 
     /// Opens one replica, on any thread.
-    private struct Opener: Sendable {
+    private struct ReplicaOpener: Sendable {
         let directory: String
         let node: NodeDescription
         /// The completion queues, one for each event loop.
@@ -169,7 +169,7 @@ final class NodeStorage: Sendable {
     }
 
     private let directory: String
-    private let opener: Opener
+    private let opener: ReplicaOpener
     private let lock: NodeDirectoryLock
     /// When this process got the lock. Any earlier process that held the lock had ended by then.
     let directoryLockedAt: Instant
@@ -196,7 +196,7 @@ final class NodeStorage: Sendable {
             try Self.checkDirectoryMatchesCluster(directory, groups.cluster)
             try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
-            opener = Opener(
+            opener = ReplicaOpener(
                 directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, log: log)
             replicas = Mutex(try Self.openAll(groups, opener, threads))
         } catch {
@@ -207,7 +207,9 @@ final class NodeStorage: Sendable {
     /// Opens in parallel the replicas that the cluster file assigns to the node, and those that are already on disk. Creates new replicas
     /// only after the cluster file has passed the range check. Otherwise a refused file would leave directories behind, and the node could
     /// not start with the previous cluster file either (`checkDirectoryMatchesCluster`).
-    private static func openAll(_ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads) throws(StorageError) -> [Int: Replica] {
+    private static func openAll(_ groups: NodeGroups, _ opener: ReplicaOpener, _ threads: StorageThreads) throws(StorageError) -> [Int:
+        Replica]
+    {
         let directory = opener.directory
         let node = opener.node
         let log = opener.log
@@ -274,7 +276,7 @@ final class NodeStorage: Sendable {
     /// Inspects all replicas before writing to any, so that a failed start leaves the files untouched. Returns the verdicts, and the damage
     /// errors that do not prevent the start.
     private static func inspectAllReplicas(
-        _ ordinals: [Int], shardCount: Int, _ groups: NodeGroups, _ opener: Opener, _ threads: StorageThreads
+        _ ordinals: [Int], shardCount: Int, _ groups: NodeGroups, _ opener: ReplicaOpener, _ threads: StorageThreads
     )
         throws(StorageError) -> (verdicts: [Int: StartupPlan], refusals: [(ordinal: Int, error: StorageError)])
     {
@@ -299,7 +301,7 @@ final class NodeStorage: Sendable {
     }
 
     /// Records which replicas' directories are missing, before empty ones replace them. Throws if a shard has lost its only replica.
-    private static func recordLostReplicas(of cluster: ClusterDescription, _ opener: Opener) throws(StorageError) {
+    private static func recordLostReplicas(of cluster: ClusterDescription, _ opener: ReplicaOpener) throws(StorageError) {
         let membershipMarkers = opener.folders.membershipMarkers
         let missing = membershipMarkers.lostShardNames(by: opener.node.name)
         guard !missing.isEmpty else { return }
@@ -312,7 +314,7 @@ final class NodeStorage: Sendable {
     }
 
     /// Records the shards in `ReplicaMembershipMarkers`. A failure, such as a full disk, is only logged, and the next start tries again.
-    private static func recordMembership(_ shards: [ShardDescription], _ opener: Opener) {
+    private static func recordMembership(_ shards: [ShardDescription], _ opener: ReplicaOpener) {
         do throws(StorageError) {
             try opener.folders.membershipMarkers.add(shards.filter { !$0.isMap }.map(\.name))
         } catch {
@@ -495,7 +497,7 @@ final class NodeStorage: Sendable {
 
     /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
     func close() {
-        closedReplicas.interrupt()
+        closedReplicas.interruptChecks()
         closedReplicas.waitForReopenings()
         replicaChangeQueue.sync {
             for replica in replicas.withLock({ $0.values }) { replica.close() }

@@ -20,7 +20,7 @@ extension NodeShards: OtherLoopsPort {
 }
 
 /// What another event loop needs to read a replica's table by itself.
-final class SharedReads: Sendable {
+final class CrossLoopReadHandle: Sendable {
     let lease: ReadLease
     let table: TableStore
 
@@ -37,7 +37,7 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     private unowned let shards: NodeShards
     /// Whether this node has the shard's table. Cached from the latest reply, since only the owning loop may query the shard.
     private(set) var hasLocalTable: Bool = false
-    private var sharedReads: SharedReads?
+    private var crossLoopReads: CrossLoopReadHandle?
 
     // Always empty: the loop that owns the shard reports its waiting commands.
     var waitingCommands: [WaitingCommand] { [] }
@@ -51,27 +51,27 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     /// Runs the command on the event loop that owns the shard. Most commands take this path, so it is written to allocate few closures.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         let loop = shards.loop
-        let caller = NIOLoopBound(Caller(shard: self, completion: completion), eventLoop: loop.eventLoop)
+        let caller = NIOLoopBound(PendingCall(shard: self, completion: completion), eventLoop: loop.eventLoop)
         loop.post(to: ownerLoopIndex) { [members = shards.members, origin = loop.index, ownerLoopIndex, ordinal] in
             let there = members[ownerLoopIndex]
             let executor = there.table.executors[ordinal]
             executor.execute(command, isLocal: isLocal, connection: connection) {
-                [loop = there.loop, hasTable = executor.hasLocalTable, sharedReads = there.sharedReads[ordinal]]
+                [loop = there.loop, hasTable = executor.hasLocalTable, crossLoopReads = there.crossLoopReads[ordinal]]
                 reply
                 in
                 loop.post(to: origin) {
                     caller.value.shard.hasLocalTable = hasTable
-                    caller.value.shard.sharedReads = sharedReads
+                    caller.value.shard.crossLoopReads = crossLoopReads
                     caller.value.completion(reply)
                 }
             }
         }
     }
 
-    func tableForLeaseReads() -> LeasedTable? { sharedReads.flatMap { $0.lease.leasedTableIfValid(wrapping: $0.table, self) } }
+    func tableForLeaseReads() -> LeasedTable? { crossLoopReads.flatMap { $0.lease.leasedTableIfValid(wrapping: $0.table, self) } }
 
     /// Holds the completion in a struct. A closure passed directly as a generic argument would be wrapped in another closure.
-    private struct Caller {
+    private struct PendingCall {
         let shard: ShardOnOtherLoop
         let completion: (ServiceReply) -> Void
     }

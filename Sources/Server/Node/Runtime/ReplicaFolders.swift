@@ -8,7 +8,7 @@ import Foundation
 /// Deletes the directories of replicas that are no longer needed, and quarantines unusable ones. The node must hold its directory lock.
 package struct ReplicaFolders: Sendable {
     let directory: String
-    private let files: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
+    private let fileSystem: any StorageFileSystem = StorageEnvironment.onRealFileSystem().fileSystem
 
     /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
     private static let removedSuffix = ".removed"
@@ -35,8 +35,8 @@ package struct ReplicaFolders: Sendable {
         try membershipMarkers.remove(shard.name)
         guard ReplicaPaths.isReplica(path(of: shard)) else { return }
         // A crash may interrupt the deletion. The rename keeps a later start from opening the remains as a replica.
-        try files.rename(path(of: shard), to: "\(directory)/\(shard.name)\(Self.removedSuffix)")
-        try files.syncDirectory(directory)
+        try fileSystem.rename(path(of: shard), to: "\(directory)/\(shard.name)\(Self.removedSuffix)")
+        try fileSystem.syncDirectory(directory)
         finishDeletions()
     }
 
@@ -51,7 +51,7 @@ package struct ReplicaFolders: Sendable {
     /// since it can be restored from the node's `MapCopy`.
     func shouldQuarantine(damaged shard: ShardDescription, of cluster: ClusterDescription) -> Bool {
         guard shard.isMap || cluster.nodes(of: shard).count > 1, canQuarantine(shard) else { return false }
-        return cluster.settings.replacement == .automatic || (try? ReplicaDirectory.hasLostLedger(path(of: shard), files)) == true
+        return cluster.settings.replacement == .automatic || (try? ReplicaDirectory.hasLostLedger(path(of: shard), fileSystem)) == true
     }
 
     /// Whether the replica's folder can be moved aside. False if too many copies of it are quarantined already. Also false if the folder is
@@ -59,7 +59,7 @@ package struct ReplicaFolders: Sendable {
     package func canQuarantine(_ shard: ShardDescription) -> Bool {
         let count = ReplicaPaths.quarantinedFolders(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
         return count < Self.quarantinedCopiesMax
-            && files.fileIdentity(of: path(of: shard))?.device == files.fileIdentity(of: directory)?.device
+            && fileSystem.fileIdentity(of: path(of: shard))?.device == fileSystem.fileIdentity(of: directory)?.device
     }
 
     /// Moves a closed replica into a new `set-aside.TIME` folder, and returns its new path.
@@ -71,9 +71,9 @@ package struct ReplicaFolders: Sendable {
         let root = "\(directory)/\(ReplicaPaths.quarantineFolderPrefix)\(WallClock.microseconds() / 1000)"
         let moved = "\(root)/\(shard.folder)"
         let parents = [moved, path(of: shard)].map { ($0 as NSString).deletingLastPathComponent }
-        for folder in [root, parents[0]] { try files.makeDirectory(folder) }
-        try files.rename(path(of: shard), to: moved)
-        for folder in parents { try files.syncDirectory(folder) }
+        for folder in [root, parents[0]] { try fileSystem.makeDirectory(folder) }
+        try fileSystem.rename(path(of: shard), to: moved)
+        for folder in parents { try fileSystem.syncDirectory(folder) }
         return moved
     }
 }

@@ -7,14 +7,14 @@ import NIOCore
 final class RoleStatusNotifier {
     private static let coalescingDelay = TimeAmount.milliseconds(100)
 
-    private let manager: ServiceManager
+    private let serviceManager: ServiceManager
     private let eventLoop: NIOIsolatedEventLoop
     private var isNotificationScheduled = false
     private var isStopped = false
     private let shards: NodeShards
 
-    init(_ manager: ServiceManager, _ shards: NodeShards, eventLoop: any EventLoop) {
-        self.manager = manager
+    init(_ serviceManager: ServiceManager, _ shards: NodeShards, eventLoop: any EventLoop) {
+        self.serviceManager = serviceManager
         self.shards = shards
         self.eventLoop = eventLoop.assumeIsolated()
     }
@@ -29,14 +29,14 @@ final class RoleStatusNotifier {
             shards.gather {
                 $0.servers.filter { !$0.settings.shard.isMap }.map(\.report)
             } completion: { reports in
-                if !self.isStopped { self.manager.notify(Self.text(Array(reports.joined()))) }
+                if !self.isStopped { self.serviceManager.notifyStatus(Self.statusLine(Array(reports.joined()))) }
             }
         }
     }
 
     func stop() { isStopped = true }
 
-    private static func text(_ reports: [ShardReport]) -> String {
+    private static func statusLine(_ reports: [ShardReport]) -> String {
         let exceptions = [
             ("without a leader", reports.count { $0.role == .follower && $0.leader == nil }),
             ("waiting for other nodes", reports.count { $0.role == .bootstrapping }),

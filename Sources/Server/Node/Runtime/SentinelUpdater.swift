@@ -45,12 +45,13 @@ final class SentinelUpdater {
         let isReady = !gateway.isWaitingForUsersToLoad && hasMajority(heard.union([node]), of: cluster)
         if !gateway.isWaitingForUsersToLoad, !isStopping {
             unreachableShardProbe.probeIfDue(
-                reaching: isReady && !reached.isEmpty ? heard : nil, hasPeerWithGaps: gateway.sentinelEmulation.hasPeerWithUnreachableShards
+                reaching: isReady && !reached.isEmpty ? heard : nil,
+                peerReportsFailures: gateway.sentinelEmulation.hasPeerWithUnreachableShards
             )
         }
         gateway.sentinelEmulation.handleReachabilitySample(
             ReachabilitySample(
-                cluster: cluster, ownNode: own, reachablePeers: reached, reachesMajority: isReady,
+                cluster: cluster, ownNode: own, reachablePeers: reached, canReachMajority: isReady,
                 unreachableShardCount: unreachableShardProbe.unreachableCount,
                 isNodeShuttingDown: isStopping))
         guard exchange(&canServeClients, with: gateway.sentinelEmulation.canThisNodeServeClients), !canServeClients, !isStopping else {

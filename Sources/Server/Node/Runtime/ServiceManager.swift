@@ -22,7 +22,7 @@ package struct ServiceManager: Hashable, Sendable {
     func notifyStopping() { _ = send("STOPPING=1\nSTATUS=hands leadership over, and answers what is under way", waits: true) }
 
     /// Sends one line of status. It is dropped if the send would block.
-    func notify(_ status: String) { _ = send("STATUS=" + PrintableText.line(status.replacing("\n", with: " ")), waits: false) }
+    func notifyStatus(_ status: String) { _ = send("STATUS=" + PrintableText.line(status.replacing("\n", with: " ")), waits: false) }
 
     private func send(_ message: String, waits: Bool) -> Bool {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)

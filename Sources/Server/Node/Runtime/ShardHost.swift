@@ -74,10 +74,10 @@ package final class ShardHost {
     }
 
     /// The last phase of a configuration change: routes commands to the new shards. All loops must have finished `prepare`.
-    package func route() {
+    package func routeToNewShards() {
         table.router?.switchClusterMap(cluster, shards: executors)
         table.gateway?.readConsistencyName = cluster.settings.reads.rawValue
-        table.gateway?.shardsChanged()
+        table.gateway?.handleShardMapChange()
     }
 
     /// Tells the servers that the node has adopted the cluster map, and no longer depends on a cluster file that may be outdated.
@@ -99,11 +99,11 @@ package final class ShardHost {
 
     private func makeExecutor(_ ordinal: Int) -> any CommandExecutor {
         if let otherLoops, !table.owns(ordinal) { return otherLoops.makeProxyExecutor(ordinal) }
-        let access = port.makeAccess(settings: settings(ordinal))
+        let access = port.makeShardAccess(settings: settings(ordinal))
         if !groups.all[ordinal].isMap { access.onKeysChanged = { [weak table] in table?.gateway?.keysChanged($0) } }
         table.shardAccesses[ordinal] = access
         startServer(ordinal)
-        if table.reopeningOrdinals.contains(ordinal), beginChange(ordinal, { _ in }) { reopenAfterBackoff(ordinal) }
+        if table.reopeningOrdinals.contains(ordinal), beginReplicaChange(ordinal, { _ in }) { reopenAfterBackoff(ordinal) }
         return port.executor(for: access)
     }
 
@@ -117,7 +117,7 @@ package final class ShardHost {
             shard: shard, localNode: node, clusterNodes: cluster.nodes.map(\.id), cluster: own, paxosSettings: groupSettings,
             limits: limits,
             shardsReceivingKeys: cluster.history.receivers(of: shard), mergeTarget: cluster.history.target(of: shard),
-            initialKeyRange: shard.isMap ? nil : cluster.history.firstRange(of: shard),
+            initialKeyRange: shard.isMap ? nil : cluster.history.initialRange(of: shard),
             splitAndMergeHistory: cluster.history)
     }
 
@@ -152,7 +152,7 @@ package final class ShardHost {
 
     private func reopen(_ ordinal: Int, forSmallerBatchesAfter slot: Slot) {
         guard pendingChangeCompletions[ordinal] == nil,
-            reopeningBackoffs[ordinal, default: ReopeningBackoff()].claimReopening(forBatchAfter: slot)
+            reopeningBackoffs[ordinal, default: ReopeningBackoff()].tryReopening(forBatchAfter: slot)
         else { return }
         reopen(ordinal, because: .oversizedBatch)
     }
@@ -164,7 +164,7 @@ package final class ShardHost {
 
     /// Closes and reopens a replica, which checks or repairs its files. To its group this looks like a crash and a restart.
     private func reopen(_ ordinal: Int, because cause: ReplicaReopenCause) {
-        guard beginChange(ordinal, { _ in }) else { return }
+        guard beginReplicaChange(ordinal, { _ in }) else { return }
         table.reopeningOrdinals.insert(ordinal)
         stopServer(ordinal)
         port.closeReplica(ordinal, of: groups, because: cause) { [weak self] in self?.reopenAfterBackoff(ordinal) }
@@ -182,12 +182,12 @@ package final class ShardHost {
         case .opened:
             table.reopeningOrdinals.remove(ordinal)
             startServer(ordinal)
-            finishChange(ordinal, .done)
+            finishReplicaChange(ordinal, .done)
         case .postponed: reopenAfterBackoff(ordinal)
         case .stopped:
             damagedOrdinals.insert(ordinal)
             table.shardAccesses[ordinal]?.hasLostOnlyReplica = cluster.nodes(of: groups.all[ordinal]) == [node]
-            finishChange(ordinal, .done)
+            finishReplicaChange(ordinal, .done)
         }
     }
 
@@ -222,11 +222,13 @@ package final class ShardHost {
 
 extension ShardHost: NodeAdministrator {
     package func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void) {
-        if let id = table.router?.paxosGroup(ordinal).id { addReplica(groups.ordinal(id), isWitness: isWitness, completion: completion) }
+        if let id = table.router?.paxosGroupDescription(ordinal).id {
+            addReplica(groups.ordinal(id), isWitness: isWitness, completion: completion)
+        }
     }
 
     package func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
-        if let id = table.router?.paxosGroup(ordinal).id { removeReplica(groups.ordinal(id), completion: completion) }
+        if let id = table.router?.paxosGroupDescription(ordinal).id { removeReplica(groups.ordinal(id), completion: completion) }
     }
 
     package func removeReplica(ofRemovedShard shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void) {
@@ -237,7 +239,7 @@ extension ShardHost: NodeAdministrator {
         }
     }
 
-    package func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void) {
+    package func perform(_ request: NodeAdminRequest, completion: @escaping (AdministrationReply) -> Void) {
         port.perform(request, completion: completion)
     }
 
@@ -258,7 +260,7 @@ extension ShardHost: NodeAdministrator {
             }
             return closeAndRemove(ordinal, completion: addOnceRemoved)
         }
-        guard beginChange(ordinal, completion) else { return }
+        guard beginReplicaChange(ordinal, completion) else { return }
         let makesWitness = isWitness ?? groups.all[ordinal].witnesses.contains(node)
         port.addReplica(ordinal, of: groups, isWitness: makesWitness) { [weak self] in self?.handleAddResult(ordinal, $0) }
     }
@@ -268,8 +270,8 @@ extension ShardHost: NodeAdministrator {
         case .success:
             startServer(ordinal)
             port.log("a new replica waits for its place in the group", about: groups.all[ordinal])
-            finishChange(ordinal, .done)
-        case .failure(let error): finishChange(ordinal, .refused("ERR \(error)"))
+            finishReplicaChange(ordinal, .done)
+        case .failure(let error): finishReplicaChange(ordinal, .refused("ERR \(error)"))
         }
     }
 
@@ -288,7 +290,7 @@ extension ShardHost: NodeAdministrator {
     }
 
     private func closeAndRemove(_ ordinal: Int, keepsFiles: Bool = false, completion: @escaping (AdministrationReply) -> Void) {
-        guard beginChange(ordinal, completion) else { return }
+        guard beginReplicaChange(ordinal, completion) else { return }
         stopServer(ordinal)
         port.removeReplica(ordinal, of: groups, keepsFiles: keepsFiles) { [weak self] in
             self?.handleRemovalResult(ordinal, keptFiles: keepsFiles, $0)
@@ -297,15 +299,15 @@ extension ShardHost: NodeAdministrator {
 
     private func handleRemovalResult(_ ordinal: Int, keptFiles: Bool, _ result: Result<Void, StorageError>) {
         switch result {
-        case .success where keptFiles: finishChange(ordinal, .done)
+        case .success where keptFiles: finishReplicaChange(ordinal, .done)
         case .success:
             port.log("the replica has been removed, with its files: it was no longer a member", about: groups.all[ordinal])
-            finishChange(ordinal, .done)
-        case .failure(let error): finishChange(ordinal, .refused("ERR \(error)"))
+            finishReplicaChange(ordinal, .done)
+        case .failure(let error): finishReplicaChange(ordinal, .refused("ERR \(error)"))
         }
     }
 
-    private func beginChange(_ ordinal: Int, _ completion: @escaping (AdministrationReply) -> Void) -> Bool {
+    private func beginReplicaChange(_ ordinal: Int, _ completion: @escaping (AdministrationReply) -> Void) -> Bool {
         guard pendingChangeCompletions[ordinal] == nil else {
             completion(Self.busyReply)
             return false
@@ -314,7 +316,7 @@ extension ShardHost: NodeAdministrator {
         return true
     }
 
-    private func finishChange(_ ordinal: Int, _ reply: AdministrationReply) {
+    private func finishReplicaChange(_ ordinal: Int, _ reply: AdministrationReply) {
         pendingChangeCompletions.removeValue(forKey: ordinal)?(reply)
     }
 }

@@ -19,11 +19,11 @@ struct StorageThreads {
     }
 
     private let timer: SerialThread
-    private let ledgers: ThreadPool
-    private let tables: ThreadPool
-    private let writers: ThreadPool
+    private let ledgerPool: ThreadPool
+    private let tablePool: ThreadPool
+    private let writerPool: ThreadPool
     private let snapshots: ThreadPool
-    private let readers: ThreadPool
+    private let readerPool: ThreadPool
 
     /// The limit on ledger threads. It is higher than for the other pools, whose threads keep a core busy instead of waiting for syncs.
     private static let ledgerThreadsMax = 16
@@ -36,18 +36,19 @@ struct StorageThreads {
         func pool(_ name: String, _ threadsMax: Int) throws(StorageError) -> ThreadPool {
             try ThreadPool(name: name, threadsMax: threadsMax, timerThread: timer)
         }
-        ledgers = try pool("ledger", Self.ledgerThreadsMax)
-        tables = try pool("table", Self.threadsMax)
-        writers = try pool("writer", Self.threadsMax)
+        ledgerPool = try pool("ledger", Self.ledgerThreadsMax)
+        tablePool = try pool("table", Self.threadsMax)
+        writerPool = try pool("writer", Self.threadsMax)
         snapshots = try pool("files", Self.threadsMax)
-        readers = try pool("reader", Self.readerThreadsMax)
+        readerPool = try pool("reader", Self.readerThreadsMax)
         self.timer = timer
     }
 
     func makeQueues() -> Queues {
         Queues(
-            ledger: SerialQueue(ledgers), table: SerialQueue(tables), writer: SerialQueue(writers), snapshots: SerialQueue(snapshots),
-            reader: SerialQueue(readers))
+            ledger: SerialQueue(ledgerPool), table: SerialQueue(tablePool), writer: SerialQueue(writerPool),
+            snapshots: SerialQueue(snapshots),
+            reader: SerialQueue(readerPool))
     }
 
     /// Calls `body` with each index of `queues`, on that ledger's thread. Returns once all calls have ended.
@@ -70,7 +71,7 @@ struct StorageThreads {
 
     /// Stops the threads. Stop the queues first, since their last work needs the threads.
     func stop() {
-        for pool in [ledgers, tables, writers, snapshots, readers] { pool.stop() }
+        for pool in [ledgerPool, tablePool, writerPool, snapshots, readerPool] { pool.stop() }
         timer.stop()
     }
 }

@@ -29,12 +29,12 @@ struct UsersText {
     /// Parses the users, with passwords from this process's environment and this machine's files.
     func users() throws(ConfigurationProblem) -> Users {
         try refusePlaceholders()
-        return try parsed { text throws(UsersFileError) in try Users(text: text) { try password(from: $0) } }
+        return try parseReportingProblems { text throws(UsersFileError) in try Users(text: text) { try password(from: $0) } }
     }
 
     func passwordSources() throws(ConfigurationProblem) -> [PasswordSource] {
         try refusePlaceholders()
-        return try parsed(by: Users.passwordSources)
+        return try parseReportingProblems(by: Users.passwordSources)
     }
 
     /// Whether the lines let no user log in. This needs none of the passwords.
@@ -73,9 +73,9 @@ struct UsersText {
 
     private func password(from source: PasswordSource) throws(ExitFailure) -> String {
         switch source {
-        case .file(let name): return try Secret.inFile(AccessFiles.path(name, besides: path), writtenAs: name)
+        case .file(let name): return try Secret.readFile(AccessFiles.path(name, besides: path), writtenAs: name)
         case .environmentVariable(let name):
-            if let password = try Secret.inEnvironment(name) { return password }
+            if let password = try Secret.readEnvironment(name) { return password }
             // Don't print the name if it may be a password that the operator wrote in its place.
             guard name.first?.isNumber == false, !name.contains(where: \.isLowercase) else {
                 throw .configuration("the variable is not set, or is empty: write its name after password-env=, and set it for the node")
@@ -97,7 +97,7 @@ struct UsersText {
         }
     }
 
-    private func parsed<Value>(by parse: (String) throws(UsersFileError) -> Value) throws(ConfigurationProblem) -> Value {
+    private func parseReportingProblems<Value>(by parse: (String) throws(UsersFileError) -> Value) throws(ConfigurationProblem) -> Value {
         do { return try parse(text) } catch {
             // Reread the file for the hint about invisible characters: `text` has lost its YAML indentation, so its columns would be wrong.
             throw InvisibleCharacters(in: (try? FileText.read(path)) ?? "", file: path).addingHint(to: problem(error))

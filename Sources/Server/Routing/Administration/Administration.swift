@@ -44,11 +44,11 @@ package enum AdministrationRequest: Hashable, Sendable {
     /// `.integerResult`, with the number of shards that were set back.
     case resetShardClocks
     /// A request that concerns the whole node, and no single replica.
-    case nodeWide(NodeRequest)
+    case nodeWide(NodeAdminRequest)
 }
 
 /// An operator's request that concerns the whole node. It is handled outside the node's event loops.
-package enum NodeRequest: Hashable, Sendable {
+package enum NodeAdminRequest: Hashable, Sendable {
     /// Makes the node switch to this cluster file. If that needs a restart, the node replies `.done` before it restarts.
     case adoptClusterFile(text: String)
     /// Runs `DECREE MAP`, which shows or changes the cluster's agreed list of nodes and shards, with these arguments.
@@ -56,7 +56,7 @@ package enum NodeRequest: Hashable, Sendable {
     /// Finds the key that divides this node's replica of the shard into halves. The reply is `.encodedResult`, with that key.
     case findMedianKey(shard: String)
     /// Changes the cluster's ACL users. A nil request changes nothing: it tells this node that another node has changed the users.
-    case changeUsers(UsersRequest?)
+    case changeUsers(ACLUserChangeRequest?)
     /// Records that a backup contains every write that was acknowledged at least `millisecondsAgo` before now.
     case recordBackupRecoveryPoint(millisecondsAgo: UInt32)
     /// For disaster recovery, makes the node restart as a cluster of only itself. It replies `.done` before it stops.
@@ -66,7 +66,7 @@ package enum NodeRequest: Hashable, Sendable {
     case readRecoveryReport
 }
 
-package enum UsersRequest: Hashable, Sendable {
+package enum ACLUserChangeRequest: Hashable, Sendable {
     case set(name: String, rules: [String])
     /// Deletes these users. The reply is `.integerResult`, with the number deleted.
     case delete(names: [String])
@@ -81,7 +81,7 @@ package protocol NodeAdministrator: AnyObject {
     func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofRemovedShard shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void)
-    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void)
+    func perform(_ request: NodeAdminRequest, completion: @escaping (AdministrationReply) -> Void)
 }
 
 extension Router {
@@ -108,16 +108,18 @@ extension Router {
         case .cancelSplit(let shard): administerSplitSourceShard(of: shard, completion) { .cancelSplit(split: $0) }
         case .mergeShardIntoTarget(let shard):
             resolveShardOrdinal(of: shard, completion) { ordinal in
-                guard let target = paxosGroup(ordinal).target else {
+                guard let target = paxosGroupDescription(ordinal).target else {
                     return completion(.error("the cluster file does not say into which shard \(shard) is merged: write into: NAME"))
                 }
                 administerShard(ordinal, shard, .startKeyMove(.mergeInto(target.rawValue)), completion)
             }
         case .copyFunctionLibraries(let shard):
             resolveShardOrdinal(of: shard, completion) { ordinal in
-                let origin = cluster.history.origins.first.flatMap { cluster.ordinal(owning: cluster.history.firstKey(of: $0)) }
-                guard let origin, paxosGroup(ordinal).isAdded else { return completion(.error("\(shard) does not stand under added:")) }
-                FunctionLibraryCopier(from: executor(ofGroup: origin), to: executor(ofGroup: ordinal)).synchronizeNextLibrary(
+                let origin = cluster.history.initialShards.first.flatMap { cluster.ordinal(owning: cluster.history.firstKey(of: $0)) }
+                guard let origin, paxosGroupDescription(ordinal).isAdded else {
+                    return completion(.error("\(shard) does not stand under added:"))
+                }
+                FunctionLibraryCopier(from: executor(ofGroup: origin), to: executor(ofGroup: ordinal)).syncNextLibrary(
                     completion: completion)
             }
         case .addReplica(let shard, let isWitness):
@@ -138,15 +140,15 @@ extension Router {
         of shard: String, _ completion: @escaping (AdministrationReply) -> Void, _ task: (ShardID) -> ShardOperatorTask
     ) {
         resolveShardOrdinal(of: shard, completion) { ordinal in
-            guard let source = cluster.shards.firstIndex(where: { $0.id == paxosGroup(ordinal).source }) else {
-                let isRemoved = cluster.removedShards.contains { $0.id == paxosGroup(ordinal).source }
+            guard let source = cluster.shards.firstIndex(where: { $0.id == paxosGroupDescription(ordinal).source }) else {
+                let isRemoved = cluster.removedShards.contains { $0.id == paxosGroupDescription(ordinal).source }
                 return completion(
                     .error(
                         isRemoved
                             ? "\(shard) has its keys already"
                             : "the cluster file does not say from which shard \(shard) gets its keys: write from: NAME"))
             }
-            administerShard(source, cluster.shards[source].name, task(paxosGroup(ordinal).id), completion)
+            administerShard(source, cluster.shards[source].name, task(paxosGroupDescription(ordinal).id), completion)
         }
     }
 

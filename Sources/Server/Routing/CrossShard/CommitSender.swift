@@ -9,7 +9,7 @@ import DecreeShardState
 final class CommitSender {
     /// A commit that one shard has not confirmed yet.
     private final class PendingCommit {
-        var waiters: [() -> Void] = []
+        var completionCallbacks: [() -> Void] = []
     }
 
     /// How long the ids of finished transactions are collected before the shards are told to drop their records of them. One log entry then
@@ -39,7 +39,7 @@ final class CommitSender {
                 for key in keys[shard] ?? [] where pendingCommitByKey[key] === own { pendingCommitByKey[key] = nil }
                 then(shard, reply)
                 done(reply)
-                for waiter in own.waiters { waiter() }
+                for waiter in own.completionCallbacks { waiter() }
             }
         } then: { [self] replies in
             // Let the shards delete their records of the transaction only once all of them have applied the commit. A shard that missed the
@@ -52,12 +52,12 @@ final class CommitSender {
 
     /// Calls `then` once all commits in flight that hold locks on these keys have been applied. Until then, the shards would refuse to read
     /// the keys.
-    func awaitCommits(of keys: [Key], then: @escaping () -> Void) {
+    func waitForPendingCommits(of keys: [Key], then: @escaping () -> Void) {
         guard !pendingCommitByKey.isEmpty else { return then() }
         var seen: Set<ObjectIdentifier> = []
         let commits = keys.compactMap { pendingCommitByKey[$0] }.filter { seen.insert(ObjectIdentifier($0)).inserted }
         gatherReplies(commits.count) { index, done in
-            commits[index].waiters.append { done(.outcome(.done)) }
+            commits[index].completionCallbacks.append { done(.outcome(.done)) }
         } then: { _ in
             then()
         }

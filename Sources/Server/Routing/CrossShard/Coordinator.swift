@@ -6,7 +6,7 @@ import DecreeShardState
 import DecreeSharding
 
 /// Statistics of one event loop's transactions across shards.
-package struct TransactionCounts: Hashable, Sendable {
+package struct CrossShardTransactionCounts: Hashable, Sendable {
     package var committed: UInt64 = 0
     /// Transactions that have succeeded without writing anything.
     package var succeededReadOnly: UInt64 = 0
@@ -18,7 +18,7 @@ package struct TransactionCounts: Hashable, Sendable {
 
     package init() {}
 
-    package mutating func add(_ other: TransactionCounts) {
+    package mutating func add(_ other: CrossShardTransactionCounts) {
         committed += other.committed
         succeededReadOnly += other.succeededReadOnly
         failed += other.failed
@@ -45,11 +45,11 @@ final class Coordinator {
     /// releases the locks, or decides the prepared transaction without the coordinator.
     private static let tickInterval: TimeSpan = .milliseconds(250)
 
-    let commandRunner: any CrossShardPort
+    let crossShardRunner: any CrossShardPort
     let clock: RouterClock
     let shardLinks: CoordinatorShardLinks
     let commitSender: CommitSender
-    var transactionCounts = TransactionCounts()
+    var transactionCounts = CrossShardTransactionCounts()
     private unowned let router: Router
     private let coordinatorID: UInt64
     private var lastTransactionNumber: UInt64 = 0
@@ -60,9 +60,9 @@ final class Coordinator {
     private var lastTaskNumber: UInt64 = 0
     private var isTickScheduled: Bool = false
 
-    init(_ router: Router, commandRunner: any CrossShardPort, clock: RouterClock, coordinatorID: UInt64) {
+    init(_ router: Router, crossShardRunner: any CrossShardPort, clock: RouterClock, coordinatorID: UInt64) {
         self.router = router
-        self.commandRunner = commandRunner
+        self.crossShardRunner = crossShardRunner
         self.clock = clock
         self.coordinatorID = coordinatorID
         shardLinks = CoordinatorShardLinks(clock: clock) { [weak router] in router?.directShardExecutor(ShardID(name: $0)) }
@@ -129,12 +129,12 @@ final class Coordinator {
     // MARK: Scripts that only read
 
     func isPresumedReadOnlyScript(_ command: Command) -> Bool {
-        command.scriptName.map { commandRunner.runHistory[$0].isPresumedReadOnly } ?? false
+        command.scriptName.map { crossShardRunner.runHistory[$0].isPresumedReadOnly } ?? false
     }
 
     func recordScriptRun(_ command: Command, hasWritten: Bool) {
         guard let name = command.scriptName else { return }
-        commandRunner.runHistory.update(name) { $0.recordRun(isRead: !hasWritten) }
+        crossShardRunner.runHistory.update(name) { $0.recordRun(isRead: !hasWritten) }
     }
 
     /// If this script is now known to be read-only, takes all its calls out of the write queues and starts them. Read-only calls need not

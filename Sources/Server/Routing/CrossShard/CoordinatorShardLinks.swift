@@ -39,8 +39,8 @@ final class CoordinatorShardLinks {
     /// shows that the shard is responsive while another request is still waiting there.
     func keepTransactionAlive(_ id: TransactionID, at shard: String) {
         guard !isUnresponsive(shard) || stateByShardName[shard]?.lockRenewalsInFlight == 0 else { return }
-        var renewal = PartRead()
-        renewal.holder = id
+        var renewal = ParticipantRead()
+        renewal.lockOwner = id
         stateByShardName[shard, default: LinkState()].lockRenewalsInFlight += 1
         read(renewal, at: shard) { [self] _ in stateByShardName[shard]?.lockRenewalsInFlight -= 1 }
     }
@@ -49,7 +49,7 @@ final class CoordinatorShardLinks {
         send(.mutation(.twoPhase(command)), to: shard, completion: completion)
     }
 
-    func read(_ read: PartRead, at shard: String, completion: @escaping (ServiceReply) -> Void) {
+    func read(_ read: ParticipantRead, at shard: String, completion: @escaping (ServiceReply) -> Void) {
         let sentAt = clock.now()
         send(.query(.part(read)), to: shard) { [self] reply in
             stateByShardName[shard]?.lastReadDuration = clock.now() - sentAt
@@ -59,10 +59,10 @@ final class CoordinatorShardLinks {
 
     /// Checks that the shards are responsive, and calls `completion` with nil or with the first failure. Only shards that have stopped
     /// answering are sent a test read. With `alwaysProbes`, all of them are.
-    func checkAvailability(_ shards: [String], alwaysProbes asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
+    func checkShardsRespond(_ shards: [String], alwaysProbes asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
         let doubted = shards.filter { asksAll || isUnresponsive($0) }
         gatherReplies(doubted.count) { index, done in
-            read(PartRead(), at: doubted[index], completion: done)
+            read(ParticipantRead(), at: doubted[index], completion: done)
         } then: { replies in
             completion(replies.first { if case .failed = $0 { true } else { false } })
         }

@@ -81,7 +81,7 @@ final class CrossShardCommand: CoordinatorTask {
     /// How long an execution at the coordinator may block its thread on a shard that does not answer. It is then abandoned and retried with
     /// twice this timeout, since the shard may just be busy with a long read.
     private var unresponsiveShardTimeout: TimeSpan = CoordinatorShardLinks.unresponsiveThreshold
-    private var taskNumber: UInt64 = 0
+    private var coordinatorTaskID: UInt64 = 0
     private var phase: Phase = .notStarted
 
     init(_ command: Command, of connection: ConnectionID, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
@@ -105,7 +105,7 @@ final class CrossShardCommand: CoordinatorTask {
 
     private var mayWrite: Bool { if case .mutation = command { true } else { false } }
     private var isScript: Bool { if case .mutation(.procedure) = command { true } else { false } }
-    private var isScriptKilled: Bool { scriptKillCallsAtStart.map { $0 != coordinator.commandRunner.scriptKillCallCount } ?? false }
+    private var isScriptKilled: Bool { scriptKillCallsAtStart.map { $0 != coordinator.crossShardRunner.scriptKillCallCount } ?? false }
 
     /// Whether the next attempt locks its keys before it reads or prepares. A write does so after one conflict. A read does so only after
     /// two, since locks are written to the log, which a read otherwise avoids.
@@ -117,7 +117,7 @@ final class CrossShardCommand: CoordinatorTask {
     private var readNeedsTwoPhaseCommit: Bool { conflictCount >= 3 }
 
     func begin() {
-        taskNumber = coordinator.registerTask(self)
+        coordinatorTaskID = coordinator.registerTask(self)
         beginAttempt()
     }
 
@@ -135,7 +135,7 @@ final class CrossShardCommand: CoordinatorTask {
             rowView.failAllReads(
                 .finalReply(.scriptError("ERR the script has run for \(time) ms with its reads of other shards: nothing was written")))
         } else if isScriptKilled {
-            rowView.failAllReads(.finalReply(.scriptError(Procedure.killedText)))
+            rowView.failAllReads(.finalReply(.scriptError(Procedure.scriptKilledError)))
         } else if case let silent = rowView.shardsStallingRead(forAtLeast: unresponsiveShardTimeout), !silent.isEmpty {
             unresponsiveShardTimeout = unresponsiveShardTimeout * 2
             rowView.failAllReads(.unresponsiveShards(silent))
@@ -143,7 +143,7 @@ final class CrossShardCommand: CoordinatorTask {
     }
 
     private func beginAttempt() {
-        guard !isScriptKilled else { return finish(.scriptError(Procedure.killedText)) }
+        guard !isScriptKilled else { return finish(.scriptError(Procedure.scriptKilledError)) }
         guard !tryRequeueAsWrite() else { return }
         attemptCount += 1
         let attempt = TransactionAttempt(coordinator)
@@ -154,10 +154,11 @@ final class CrossShardCommand: CoordinatorTask {
             if !mustRunAtCoordinator, let whole = command.asTransaction, let parts = SplitTransaction(whole, attempt.shardLayout) {
                 mayWrite || readNeedsTwoPhaseCommit
                     ? commitSplitTransaction(parts, attempt)
-                    : coordinator.commitSender.awaitCommits(of: command.usedKeys) { [self] in readSplitTransaction(parts, attempt) }
+                    : coordinator.commitSender.waitForPendingCommits(of: command.usedKeys) { [self] in readSplitTransaction(parts, attempt)
+                    }
             } else {
-                coordinator.commitSender.awaitCommits(of: command.usedKeys) { [self] in
-                    lockIfShardsAvailable(pessimisticLocks(attempt.shardLayout), attempt) { [self] in fetchRowsAndExecute(attempt) }
+                coordinator.commitSender.waitForPendingCommits(of: command.usedKeys) { [self] in
+                    lockIfShardsAvailable(locksToTakeByShard(attempt.shardLayout), attempt) { [self] in fetchRowsAndExecute(attempt) }
                 }
             }
         }
@@ -186,20 +187,21 @@ final class CrossShardCommand: CoordinatorTask {
         let transactions = parts.transactionsByShard
         lockIfShardsAvailable(usesPessimisticLocking ? transactions.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:], attempt) {
             [self] in
-            let reads: [String: PartRead] = transactions.mapValues { transaction in
-                var read = PartRead()
-                read.holder = attempt.hasLocks ? attempt.id : nil
+            let reads: [String: ParticipantRead] = transactions.mapValues { transaction in
+                var read = ParticipantRead()
+                read.lockOwner = attempt.hasLocks ? attempt.id : nil
                 read.transaction = transaction
                 read.keys = Command.query(.transaction(transaction)).keys.all
                 return read
             }
-            ConsistentRead(shardLinks: coordinator.shardLinks) { [self] in handleAttemptFailure($0, releasing: attempt) }.readAndValidate(
-                reads
-            ) {
-                [self] answers in
-                attempt.releaseLocks()
-                finishWithShardOutcomes(parts, answers.mapValues(\.outcomes))
-            }
+            CrossShardConsistentRead(shardLinks: coordinator.shardLinks) { [self] in handleAttemptFailure($0, releasing: attempt) }
+                .readAndValidate(
+                    reads
+                ) {
+                    [self] answers in
+                    attempt.releaseLocks()
+                    finishWithShardOutcomes(parts, answers.mapValues(\.outcomes))
+                }
         }
     }
 
@@ -212,7 +214,7 @@ final class CrossShardCommand: CoordinatorTask {
 
     // MARK: Commands that the coordinator executes on fetched rows
 
-    private func pessimisticLocks(_ layout: ShardLayout) -> [String: ReadWriteSet] {
+    private func locksToTakeByShard(_ layout: ShardLayout) -> [String: ReadWriteSet] {
         guard usesPessimisticLocking else { return [:] }
         if usesWholeKeyspace { return layout.rangesByShard.mapValues { _ in .allKeys(isExclusive: !isExpectedReadOnly) } }
         var grouped: [String: [Key]] = [:]
@@ -234,22 +236,22 @@ final class CrossShardCommand: CoordinatorTask {
         // Before the execution starts, fetch the declared keys and those that earlier attempts have used. The executing thread then need
         // not block on them.
         view.fetchInitialRows(named, prefetching: keysUsedSoFar.subtracting(named).sorted { $0.precedes($1) }) { [self] in
-            executeCommand(on: view, attempt)
+            executeAtCoordinator(on: view, attempt)
         }
     }
 
-    private func executeCommand(on view: CrossShardRowView, _ attempt: TransactionAttempt) {
+    private func executeAtCoordinator(on view: CrossShardRowView, _ attempt: TransactionAttempt) {
         guard view.readFailure == nil else { return handleExecutionResult(nil, view, attempt) }
-        let killCalls = scriptKillCallsAtStart ?? coordinator.commandRunner.scriptKillCallCount
+        let killCalls = scriptKillCallsAtStart ?? coordinator.crossShardRunner.scriptKillCallCount
         if isScript { scriptKillCallsAtStart = killCalls }
         phase = .executing(attempt, view)
-        coordinator.commandRunner.run(command, rows: view, killCalls: killCalls) { [self] result in
+        coordinator.crossShardRunner.run(command, rows: view, killCalls: killCalls) { [self] result in
             phase = .fetchingRows(attempt, view)
             if isScriptKilled, result?.writes.isEmpty != false || view.isDryRun {
-                view.failAllReads(.finalReply(.scriptError(Procedure.killedText)))
+                view.failAllReads(.finalReply(.scriptError(Procedure.scriptKilledError)))
             }
             guard view.isDryRun else { return handleExecutionResult(result, view, attempt) }
-            view.fetchKeysAssumedAbsent { [self] in executeCommand(on: view, attempt) }
+            view.fetchKeysAssumedAbsent { [self] in executeAtCoordinator(on: view, attempt) }
         }
     }
 
@@ -303,7 +305,7 @@ final class CrossShardCommand: CoordinatorTask {
     private func tryRequeueAsWrite() -> Bool {
         guard let onUnexpectedScriptWrite, !coordinator.isPresumedReadOnlyScript(command) else { return false }
         if let attempt = phase.attempt, !attempt.hasSentPrepares { attempt.releaseLocks() }
-        coordinator.unregister(task: taskNumber)
+        coordinator.unregister(task: coordinatorTaskID)
         onUnexpectedScriptWrite()
         return true
     }
@@ -316,9 +318,9 @@ final class CrossShardCommand: CoordinatorTask {
         if !locks.isEmpty { coordinator.transactionCounts.pessimisticAttempts += 1 }
         // Before a command on all keys, such as `FLUSHALL`, send every shard a test read. If one shard were down, the undecided transaction
         // would keep all keys of the other shards locked.
-        coordinator.shardLinks.checkAvailability(Set(locks.keys).union(others).sorted(), alwaysProbes: usesWholeKeyspace) {
+        coordinator.shardLinks.checkShardsRespond(Set(locks.keys).union(others).sorted(), alwaysProbes: usesWholeKeyspace) {
             [self] failure in
-            if let failure { return handleAttemptFailure(AttemptFailure(failure), releasing: attempt) }
+            if let failure { return handleAttemptFailure(TransactionAttemptFailure(failure), releasing: attempt) }
             phase = .awaitingLocks(attempt)
             attempt.acquireLocks(locks) { [self] attemptFailure in
                 phase = .awaitingShards(attempt)
@@ -327,12 +329,12 @@ final class CrossShardCommand: CoordinatorTask {
         }
     }
 
-    private func handleAttemptFailure(_ attemptFailure: AttemptFailure, releasing attempt: TransactionAttempt) {
+    private func handleAttemptFailure(_ attemptFailure: TransactionAttemptFailure, releasing attempt: TransactionAttempt) {
         attempt.releaseLocks()
         handleAttemptFailure(attemptFailure)
     }
 
-    private func handleAttemptFailure(_ attemptFailure: AttemptFailure) {
+    private func handleAttemptFailure(_ attemptFailure: TransactionAttemptFailure) {
         let isOver = attemptCount >= Self.guaranteedAttemptCount && coordinator.clock.now() >= deadline
         switch attemptFailure {
         case .finalReply(let reply) where reply.isTooLarge && !mayWrite && readNeedsTwoPhaseCommit && !mustRunAtCoordinator:
@@ -351,7 +353,7 @@ final class CrossShardCommand: CoordinatorTask {
             onUnresponsiveShard.take()?()
             if let attempt = phase.attempt { phase = .awaitingUnresponsiveShard(attempt) }
             guard !isOver else { return finish(.shardNotAnswering) }
-            coordinator.shardLinks.checkAvailability(shards) { [self] failure in if let failure { finish(failure) } else { beginAttempt() }
+            coordinator.shardLinks.checkShardsRespond(shards) { [self] failure in if let failure { finish(failure) } else { beginAttempt() }
             }
         case .retryLater(let reply):
             if case .failed(.busy) = reply, mayWrite { wasBlockedByScript = true }
@@ -365,7 +367,7 @@ final class CrossShardCommand: CoordinatorTask {
     }
 
     private func finish(_ reply: ServiceReply, hasWritten: Bool = false) {
-        coordinator.unregister(task: taskNumber)
+        coordinator.unregister(task: coordinatorTaskID)
         switch reply {
         case .outcome where hasWritten: coordinator.transactionCounts.committed += 1
         case .failed, .outcome(.failed): coordinator.transactionCounts.failed += 1

@@ -18,7 +18,7 @@ final class CrossShardPipeline {
         var commandIndexes: [Int]
         var shardNames: Set<String>
         /// The kind that all commands of the batch share. Nil if the batch holds one command that has to run alone.
-        let kind: BatchKind?
+        let kind: CrossShardBatchKind?
         /// Whether one of the batch's shards does not answer. Commands that use only healthy shards do not join such a batch.
         let hasUnresponsiveShard: Bool
         var byteCount: Int
@@ -107,7 +107,7 @@ final class CrossShardPipeline {
     private func mergedBatch(ofCommandAt index: Int, in shards: Set<String>, joining earlier: [Batch], _ layout: ShardLayout) -> Batch? {
         let command = commands[index].command
         var batch = Batch(
-            commandIndexes: [index], shardNames: shards, kind: BatchKind.classify(command, layout),
+            commandIndexes: [index], shardNames: shards, kind: CrossShardBatchKind.classify(command, layout),
             hasUnresponsiveShard: shards.contains(where: coordinator.shardLinks.isUnresponsive), byteCount: command.byteCount)
         if batch.kind == .reads, let whole = command.asTransaction {
             batch.runsAtCoordinator = SplitTransaction(whole, layout) == nil
@@ -158,7 +158,7 @@ final class CrossShardPipeline {
         // Check first that every shard answers. If one were down, the undecided transaction would keep all of the batch's keys locked, even
         // those of commands that do not use that shard.
         let holders = Set<String>(command.usedKeys.compactMap(coordinator.currentShardLayout().servingShard))
-        coordinator.shardLinks.checkAvailability(holders.sorted(), alwaysProbes: true) { [self] failure in
+        coordinator.shardLinks.checkShardsRespond(holders.sorted(), alwaysProbes: true) { [self] failure in
             if let failure { finish(batch, with: failure, startedAt: startedAt) } else { send() }
         }
     }

@@ -12,12 +12,12 @@ import DecreeSharding
 /// unfetched keys as absent, and collects them. The result of such a *dry run* is discarded: the collected keys are fetched together, and
 /// the script runs again. A dry run may take branches that no real run takes. So its reads never fail the command, and the commit does not
 /// depend on them.
-final class CrossShardRowView: ProcedureRows {
+final class CrossShardRowView: CrossShardRowSource {
     private struct FetchedKey {
         let key: Key
         /// The row as its shard stores it. Nil if the key is absent.
         let storedRow: FoundRow?
-        let versionStamp: Int64?
+        let keyVersion: Int64?
         /// The row as the command sees it. If the row is a collection, its id is replaced by one that is unique across all shards in this
         /// view.
         let rowAsSeenByCommand: FetchedRow
@@ -25,7 +25,7 @@ final class CrossShardRowView: ProcedureRows {
 
     private struct ShardReadRecord {
         /// The shard's expiry clock and its largest assigned id, both as of the view's first read of this shard.
-        let stateAtFirstRead: PartRead.ReadPoint
+        let stateAtFirstRead: ParticipantRead.ReadPoint
         /// The interval from the sending of the first read to its answer, on this node's monotonic clock.
         let firstReadRoundTrip: ClosedRange<Instant>
         var preconditions: Preconditions
@@ -59,7 +59,7 @@ final class CrossShardRowView: ProcedureRows {
     /// request. The view then splits the request in halves and retries, to get the other keys.
     private static let prefetchRetriesMax: Int = 24
 
-    private(set) var readFailure: AttemptFailure?
+    private(set) var readFailure: TransactionAttemptFailure?
     /// Whether `readFailure` ends the command. It does not if the read belonged to a prefetch or a dry run: the failure is then cleared,
     /// and the command goes on.
     private var isReadFailureFatal: Bool = false
@@ -118,7 +118,7 @@ final class CrossShardRowView: ProcedureRows {
     }
 
     /// Fails the read that is in flight, and all later reads of this view, with `attemptFailure` as the reason.
-    func failAllReads(_ attemptFailure: AttemptFailure) {
+    func failAllReads(_ attemptFailure: TransactionAttemptFailure) {
         guard !isReadFailureFatal else { return }
         if case .finalReply = attemptFailure { isReadFailureFatal = true }
         readFailure = attemptFailure
@@ -207,7 +207,7 @@ final class CrossShardRowView: ProcedureRows {
             readFailure = nil
             fetchUncachedKeys(Array(missing.prefix(missing.count / 2))) { [self] in fetchUncachedKeys(keys, then: then) }
         }
-        sendReads(grouped.mapValues { makeRead(of: $0, wantsRows: true) }, onFailure: inHalves) { [self] answers in
+        sendReads(grouped.mapValues { makeShardReadRequest(of: $0, wantsRows: true) }, onFailure: inHalves) { [self] answers in
             for (shard, answer) in answers.sorted(by: { $0.key < $1.key }) {
                 for (index, key) in (grouped[shard] ?? []).enumerated() { recordFetchedKey(key, at: index, of: answer, shard) }
             }
@@ -215,7 +215,7 @@ final class CrossShardRowView: ProcedureRows {
         }
     }
 
-    private func recordFetchedKey(_ key: Key, at index: Int, of answer: PartAnswer, _ shard: String) {
+    private func recordFetchedKey(_ key: Key, at index: Int, of answer: ParticipantAnswer, _ shard: String) {
         let row = FoundRow(answer.rows[index].row)
         var shown = row
         if case .collection(var collection)? = row?.content {
@@ -224,9 +224,9 @@ final class CrossShardRowView: ProcedureRows {
             collection.order = answer.order(at: index)
             shown = FoundRow(content: .collection(collection), expiresAt: row?.expiresAt)
         }
-        let time = (readRecordByShard[shard]?.stateAtFirstRead ?? answer.moment).time
+        let time = (readRecordByShard[shard]?.stateAtFirstRead ?? answer.readPoint).time
         let found = FetchedKey(
-            key: key, storedRow: row, versionStamp: answer.stamps[index],
+            key: key, storedRow: row, keyVersion: answer.stamps[index],
             rowAsSeenByCommand: FetchedRow(
                 row: shown, expiryClockMilliseconds: time, prefetchedElements: [Element](answer.rows[index].elements))
         )
@@ -245,22 +245,24 @@ final class CrossShardRowView: ProcedureRows {
         case .scan where hasQueriedWholeKeyspace: break
         default: guard !isDryRun else { return completion(nil) }
         }
-        fetchAnswer(query) { [self] outcome in
+        runQueryAtShards(query) { [self] outcome in
             if dryRunsLeft > 0 { cachedAnswers[query] = outcome }
             completion(outcome)
         }
     }
 
-    private func fetchAnswer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
+    private func runQueryAtShards(_ query: Query, completion: @escaping (Outcome?) -> Void) {
         switch query {
         case .elements(let number, let range, let limit):
             guard fetchedCollections.indices.contains(Int(clamping: number) - 1) else { return completion(.values([])) }
-            if let known = elementReadAhead.cachedAnswer(in: range, ofCollection: number, limit: limit) { return completion(known) }
+            if let known = elementReadAhead.cachedElementsOutcome(in: range, ofCollection: number, limit: limit) {
+                return completion(known)
+            }
             let (shard, id, key) = fetchedCollections[Int(number) - 1]
-            var read = makeRead(of: [key], .elements(of: id, range, limit: limit))
+            var read = makeShardReadRequest(of: [key], .elements(of: id, range, limit: limit))
             read.pages = elementReadAhead.pagesToPrefetch(around: range, ofCollection: number, idInShard: id, limit: limit)
             sendReads([shard: read], onFailure: { completion(nil) }) { [self, read] answers in
-                guard answers[shard]?.stamps == [fetchedKeys[key]?.versionStamp] else {
+                guard answers[shard]?.stamps == [fetchedKeys[key]?.keyVersion] else {
                     return recordReadFailure(.conflict) { completion(nil) }
                 }
                 elementReadAhead.cacheFetchedPages(answers[shard]?.pages ?? [], requested: read.pages, ofCollection: number)
@@ -271,7 +273,7 @@ final class CrossShardRowView: ProcedureRows {
             let shard: String =
                 functionLibraryRoutingKey.flatMap(shardLayout.servingShard) ?? shardLayout.servingShard(of: shardLayout.lowestOwnedKey)
                 ?? ""
-            sendReads([shard: makeRead(of: [], .libraries)], onFailure: { completion(nil) }) { [self] answers in
+            sendReads([shard: makeShardReadRequest(of: [], .libraries)], onFailure: { completion(nil) }) { [self] answers in
                 let outcome = answers[shard]?.outcomes.first
                 recordDigestIfUnchanged(of: outcome, \.libraries, in: shard)
                     ? completion(outcome) : recordReadFailure(.conflict) { completion(nil) }
@@ -293,7 +295,7 @@ final class CrossShardRowView: ProcedureRows {
     private func fetchWatchVersions(of keys: [Key], _ completion: @escaping (Outcome?) -> Void) {
         keysRequestedByCommand.formUnion(keys)
         guard let grouped = groupByShard(keys) else { return completion(nil) }
-        sendReads(grouped.mapValues { makeRead(of: [], .modifiedSlots(keys: $0)) }, onFailure: { completion(nil) }) { answers in
+        sendReads(grouped.mapValues { makeShardReadRequest(of: [], .modifiedSlots(keys: $0)) }, onFailure: { completion(nil) }) { answers in
             var versions: [Key: Int64?] = [:]
             for (shard, answer) in answers {
                 if case .integers(let own)? = answer.outcomes.first { versions.merge(zip(grouped[shard] ?? [], own)) { $1 } }
@@ -329,8 +331,8 @@ final class CrossShardRowView: ProcedureRows {
     /// if keys have been created or deleted since. The outcomes come in the order of the shards' names.
     private func queryWholeKeyspace(_ query: Query, in ranges: [String: [KeyBounds]], _ completion: @escaping ([Outcome]?) -> Void) {
         hasQueriedWholeKeyspace = true
-        let reads: [String: PartRead] = ranges.mapValues { own in
-            var read = makeRead(of: [], .keySet, query)
+        let reads: [String: ParticipantRead] = ranges.mapValues { own in
+            var read = makeShardReadRequest(of: [], .keySet, query)
             read.ranges = own
             return read
         }
@@ -363,13 +365,13 @@ final class CrossShardRowView: ProcedureRows {
         guard let unowned = keys.first(where: { shardLayout.servingShard(of: $0) == nil }) else {
             return Dictionary(grouping: keys) { shardLayout.servingShard(of: $0) ?? "" }
         }
-        readFailure = .finalReply(.failed(.noShard(unowned, in: shardLayout.cluster)))
+        readFailure = .finalReply(.failed(.noShardOwnsKey(unowned, in: shardLayout.cluster)))
         return nil
     }
 
-    private func makeRead(of keys: [Key], wantsRows: Bool = false, _ queries: Query...) -> PartRead {
-        var read = PartRead()
-        read.holder = transactionAttempt.hasLocks ? transactionAttempt.id : nil
+    private func makeShardReadRequest(of keys: [Key], wantsRows: Bool = false, _ queries: Query...) -> ParticipantRead {
+        var read = ParticipantRead()
+        read.lockOwner = transactionAttempt.hasLocks ? transactionAttempt.id : nil
         read.keys = keys
         read.wantsRows = wantsRows
         read.isForWrite = commandMayWrite
@@ -378,7 +380,8 @@ final class CrossShardRowView: ProcedureRows {
     }
 
     private func sendReads(
-        _ reads: [String: PartRead], onFailure: @escaping () -> Void, then: @escaping (ConsistentRead.AnswersByShard) -> Void
+        _ reads: [String: ParticipantRead], onFailure: @escaping () -> Void,
+        then: @escaping (CrossShardConsistentRead.AnswersByShard) -> Void
     ) {
         guard readFailure == nil else { return onFailure() }
         let silent = reads.keys.filter(shardLinks.isUnresponsive).sorted()
@@ -387,21 +390,23 @@ final class CrossShardRowView: ProcedureRows {
         let askedAt = shardLinks.clock.now()
         let read = ReadInFlight(shards: reads.keys.sorted(), since: askedAt, onFailure: onFailure)
         readInFlight = read
-        ConsistentRead(shardLinks: shardLinks) { [self] in if tryFinishRead(read) { recordReadFailure($0, onFailure) } }.sendReads(reads) {
-            [self] answers in
-            guard tryFinishRead(read) else { return }
-            for (shard, answer) in answers {
-                if readRecordByShard[shard] == nil {
-                    readRecordByShard[shard] = ShardReadRecord(
-                        stateAtFirstRead: answer.moment, firstReadRoundTrip: askedAt...max(askedAt, shardLinks.clock.now()),
-                        preconditions: Preconditions(time: answer.moment.time))
+        CrossShardConsistentRead(shardLinks: shardLinks) { [self] in if tryFinishRead(read) { recordReadFailure($0, onFailure) } }
+            .sendReads(reads) {
+                [self] answers in
+                guard tryFinishRead(read) else { return }
+                for (shard, answer) in answers {
+                    if readRecordByShard[shard] == nil {
+                        readRecordByShard[shard] = ShardReadRecord(
+                            stateAtFirstRead: answer.readPoint, firstReadRoundTrip: askedAt...max(askedAt, shardLinks.clock.now()),
+                            preconditions: Preconditions(time: answer.readPoint.time))
+                    }
+                    fetchedByteCount += (answer.outcomes + answer.rows.flatMap { [$0.row, $0.elements] }).reduce(0) { $0 + $1.byteCount }
                 }
-                fetchedByteCount += (answer.outcomes + answer.rows.flatMap { [$0.row, $0.elements] }).reduce(0) { $0 + $1.byteCount }
+                let text: String =
+                    "a command across shards may read \(Self.fetchedBytesMax >> 20) MiB, and this one needs more: nothing happened"
+                fetchedByteCount <= Self.fetchedBytesMax
+                    ? then(answers) : recordReadFailure(.finalReply(.failed(.tooLarge(text))), onFailure)
             }
-            let text: String =
-                "a command across shards may read \(Self.fetchedBytesMax >> 20) MiB, and this one needs more: nothing happened"
-            fetchedByteCount <= Self.fetchedBytesMax ? then(answers) : recordReadFailure(.finalReply(.failed(.tooLarge(text))), onFailure)
-        }
     }
 
     /// Marks `read` as finished and returns true, unless the read was abandoned. The answer to an abandoned prefetch can arrive late, when
@@ -412,7 +417,7 @@ final class CrossShardRowView: ProcedureRows {
         return true
     }
 
-    private func recordReadFailure(_ attemptFailure: AttemptFailure, _ then: () -> Void) {
+    private func recordReadFailure(_ attemptFailure: TransactionAttemptFailure, _ then: () -> Void) {
         readFailure = readFailure ?? attemptFailure
         then()
     }
@@ -423,20 +428,20 @@ final class CrossShardRowView: ProcedureRows {
 
     /// For a command that has written nothing, asks the shards whether the data that it read has changed since. If nothing has changed, all
     /// values existed together at one instant, and `completion` gets nil.
-    func validateReads(completion: @escaping (AttemptFailure?) -> Void) {
+    func validateReads(completion: @escaping (TransactionAttemptFailure?) -> Void) {
         guard readsNeedValidation else { return completion(nil) }
         let ranges = hasQueriedWholeKeyspace ? shardLayout.rangesByShard : [:]
-        var checks: [String: PartRead] = [:]
+        var checks: [String: ParticipantRead] = [:]
         for (name, shard) in readRecordByShard {
-            var check = shard.preconditions.keySet == nil ? makeRead(of: []) : makeRead(of: [], .keySet)
+            var check = shard.preconditions.keySet == nil ? makeShardReadRequest(of: []) : makeShardReadRequest(of: [], .keySet)
             check.keys = shard.fetchedKeys.map(\.key)
             check.since = shard.stateAtFirstRead
             check.ranges = shard.preconditions.keySet == nil ? [] : ranges[name] ?? []
             checks[name] = check
         }
-        ConsistentRead(shardLinks: shardLinks, onAttemptFailure: completion).sendReads(checks) { [self] answers in
+        CrossShardConsistentRead(shardLinks: shardLinks, onAttemptFailure: completion).sendReads(checks) { [self] answers in
             let isUnchanged: Bool = answers.allSatisfy { name, answer in
-                answer.stamps == readRecordByShard[name]?.fetchedKeys.map(\.versionStamp)
+                answer.stamps == readRecordByShard[name]?.fetchedKeys.map(\.keyVersion)
                     && answer.outcomes.first.map(Preconditions.digest) == readRecordByShard[name]?.preconditions.keySet
             }
             completion(isUnchanged ? nil : .conflict)

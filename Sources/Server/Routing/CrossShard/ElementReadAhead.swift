@@ -25,7 +25,7 @@ package struct ElementReadAhead {
     package init() {}
 
     /// Returns the outcome of `Query.elements` from the cache, or nil if the shard has to be asked.
-    func cachedAnswer(in range: ElementRange, ofCollection number: UInt64, limit: Int) -> Outcome? {
+    func cachedElementsOutcome(in range: ElementRange, ofCollection number: UInt64, limit: Int) -> Outcome? {
         cacheByCollection[number]?.elements(in: range, limit: limit).map { .values($0.flatMap { [$0.subkey, $0.value] }) }
     }
 

@@ -23,41 +23,41 @@ final class LibraryChangeQueue: CoordinatorTask {
     private unowned let coordinator: Coordinator
     private var waitingRequests: [Request] = []
     /// The number under which this queue is registered for the coordinator's timer ticks. Nil while no change is waiting or running.
-    private var taskNumber: UInt64?
-    private var lockingAttempt: TransactionAttempt?
+    private var coordinatorTaskID: UInt64?
+    private var lockHoldingAttempt: TransactionAttempt?
     private(set) var startedAt: Instant = .zero
 
     init(_ coordinator: Coordinator) { self.coordinator = coordinator }
 
     var asWaitingCommand: WaitingCommand {
-        let reason: WaitingCommand.Reason = lockingAttempt?.hasSentPrepares == false ? .lockedKeys : .answersFromShards
+        let reason: WaitingCommand.Reason = lockHoldingAttempt?.hasSentPrepares == false ? .lockedKeys : .answersFromShards
         return WaitingCommand(
             .coordinator, for: reason, timeWaited: coordinator.clock.now() - startedAt, firstKey: nil,
             connection: waitingRequests.first?.connection)
     }
 
-    func tick() { lockingAttempt?.renewLocksAndPrepares() }
+    func tick() { lockHoldingAttempt?.renewLocksAndPrepares() }
 
     func add(_ request: Request) {
         waitingRequests.append(request)
-        guard taskNumber == nil else { return }
-        taskNumber = coordinator.registerTask(self)
+        guard coordinatorTaskID == nil else { return }
+        coordinatorTaskID = coordinator.registerTask(self)
         lockForNextBatch()
     }
 
     private func lockForNextBatch() {
         guard let first = waitingRequests.first else {
-            lockingAttempt = nil
-            return taskNumber.take().map(coordinator.unregister) ?? ()
+            lockHoldingAttempt = nil
+            return coordinatorTaskID.take().map(coordinator.unregister) ?? ()
         }
         startedAt = first.arrivedAt
         let attempt = TransactionAttempt(coordinator)
-        self.lockingAttempt = attempt
+        self.lockHoldingAttempt = attempt
         let key = attempt.shardLayout.lowestOwnedKey
         attempt.shardLayout.locateMovingKeys([key]) { [self] failure in
             if let failure { return failWaitingRequests(failure) }
             let shard = attempt.shardLayout.servingShard(of: key) ?? ""
-            coordinator.shardLinks.checkAvailability([shard]) { [self] failure in
+            coordinator.shardLinks.checkShardsRespond([shard]) { [self] failure in
                 if let failure { return failWaitingRequests(failure) }
                 attempt.acquireLocks([shard: ReadWriteSet([key], isExclusive: true)]) {
                     [self] attemptFailure in
@@ -69,7 +69,7 @@ final class LibraryChangeQueue: CoordinatorTask {
         }
     }
 
-    private func retry(after attemptFailure: AttemptFailure) {
+    private func retry(after attemptFailure: TransactionAttemptFailure) {
         if case .finalReply(let reply) = attemptFailure { return failWaitingRequests(reply) }
         guard coordinator.clock.now() - startedAt < coordinator.extendedRequestTimeout else {
             return failWaitingRequests(.outcome(.failed(.conflict)))
@@ -94,7 +94,9 @@ final class LibraryChangeQueue: CoordinatorTask {
                     let isDone = reply == .outcome(.done)
                     for (index, request) in equals.enumerated() {
                         request.completion(
-                            !isDone ? reply : !hasLasted ? .failed(.partlyApplied) : index == 0 ? reply : request.change.replyIfAppliedTwice
+                            !isDone
+                                ? reply
+                                : !hasLasted ? .failed(.partiallyAppliedError) : index == 0 ? reply : request.change.replyIfAppliedTwice
                         )
                     }
                 }

@@ -36,7 +36,7 @@ final class PerKeyWriteQueues {
             var seen: Set<Key> = []
             keys = mutation.keys.all.filter { seen.insert($0).inserted }
             shardNames = Set(keys.compactMap(layout.servingShard))
-            guard let batchKind = BatchKind.classify(.mutation(mutation), layout) else { return }
+            guard let batchKind = CrossShardBatchKind.classify(.mutation(mutation), layout) else { return }
             let needsDiskSpace = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
             batchCriteria = BatchCriteria(shardNames: shardNames, needsDiskSpace: needsDiskSpace, batchKind: batchKind)
         }
@@ -47,7 +47,7 @@ final class PerKeyWriteQueues {
     fileprivate struct BatchCriteria: Equatable {
         let shardNames: Set<String>
         let needsDiskSpace: Bool
-        let batchKind: BatchKind
+        let batchKind: CrossShardBatchKind
     }
 
     final class Batch {

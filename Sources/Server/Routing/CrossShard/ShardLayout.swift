@@ -56,7 +56,7 @@ final class ShardLayout {
         let indices = keys.map { Set($0.compactMap(routeIndex)).sorted() } ?? Array(routes.indices)
         let moving = indices.compactMap { routes[$0].movingKeysExecutor }.filter { !$0.haveKeysArrived }
         gatherReplies(moving.count) { index, done in
-            moving[index].locateKeys(completion: done)
+            moving[index].findServingShard(completion: done)
         } then: { replies in
             completion(replies.first { if case .failed = $0 { true } else { false } })
         }

@@ -5,7 +5,7 @@ import DecreeReplica
 import DecreeShardState
 
 /// Why an attempt at a command across shards did not succeed. In every case but `finalReply`, nothing has happened, and it can be retried.
-enum AttemptFailure {
+enum TransactionAttemptFailure {
     /// Another command has changed or locked a key.
     case conflict
     /// A shard has refused for a temporary reason: the keys have moved, the shard currently grants no locks, or the transaction's number is
@@ -61,7 +61,7 @@ final class TransactionAttempt {
     func renewLocksAndPrepares() { for shard in shardsWithLocksOrPrepares { shardLinks.keepTransactionAlive(id, at: shard) } }
 
     /// Takes the locks shard by shard, in the order of the shards' names, so that transactions can't deadlock.
-    func acquireLocks(_ locks: [String: ReadWriteSet], completion: @escaping (AttemptFailure?) -> Void) {
+    func acquireLocks(_ locks: [String: ReadWriteSet], completion: @escaping (TransactionAttemptFailure?) -> Void) {
         guard let shard = locks.keys.min(), let readWriteSet = locks[shard] else { return completion(nil) }
         invariant(!hasSentPrepares && lockedShards.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
         lockedShards.append(shard)
@@ -81,8 +81,8 @@ final class TransactionAttempt {
 
     private func abort(in shards: [String]) { for shard in shards { shardLinks.sendTwoPhaseCommand(.abort(id), to: shard) { _ in } } }
 
-    private func failureAfterRefusal(_ reply: ServiceReply) -> AttemptFailure {
-        guard case .outcome(let outcome) = reply, case .outdated(let floor) = Vote(outcome) else { return AttemptFailure(reply) }
+    private func failureAfterRefusal(_ reply: ServiceReply) -> TransactionAttemptFailure {
+        guard case .outcome(let outcome) = reply, case .outdated(let floor) = Vote(outcome) else { return TransactionAttemptFailure(reply) }
         coordinator.skipTransactionNumbers(through: floor)
         return .retryLater(.outcome(.failed(.conflict)))
     }
@@ -91,7 +91,7 @@ final class TransactionAttempt {
     /// the last shard in name order waits for locked keys instead of voting no. Only that shard can wait without risking a deadlock.
     func prepareAndCommit(
         _ parts: [String: ShardTransaction], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void,
-        failed: @escaping (AttemptFailure) -> Void
+        failed: @escaping (TransactionAttemptFailure) -> Void
     ) {
         invariant(!hasSentPrepares, "an identity is prepared once")
         hasSentPrepares = true
@@ -140,7 +140,7 @@ final class TransactionAttempt {
     private func sendCommits(
         _ parts: [String: ShardTransaction], _ slots: [PreparedSlot], _ known: [String: [Outcome]],
         committed: @escaping ([String: [Outcome]]) -> Void,
-        failed: @escaping (AttemptFailure) -> Void
+        failed: @escaping (TransactionAttemptFailure) -> Void
     ) {
         invariant(slots.map(\.shard) == parts.keys.sorted(), "a commit has the vote of every participant")
         var outcomes = known

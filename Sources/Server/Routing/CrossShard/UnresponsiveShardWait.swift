@@ -4,24 +4,24 @@ import DecreeReplica
 /// Holds back a cross-shard write while one of its shards does not answer. The write joins the coordinator's per-key queues only once all
 /// its shards answer.
 final class UnresponsiveShardWait: CoordinatorTask {
-    private let waitingWrite: PerKeyWriteQueues.Write
+    private let heldWrite: PerKeyWriteQueues.Write
     private let coordinator: Coordinator
     /// Called with nil once the shards answer, or with the reply with which the write fails.
     private let completion: (ServiceReply?) -> Void
 
     init(_ write: PerKeyWriteQueues.Write, _ coordinator: Coordinator, completion: @escaping (ServiceReply?) -> Void) {
-        self.waitingWrite = write
+        self.heldWrite = write
         self.coordinator = coordinator
         self.completion = completion
     }
 
-    var startedAt: Instant { waitingWrite.arrivedAt }
+    var startedAt: Instant { heldWrite.arrivedAt }
 
     var asWaitingCommand: WaitingCommand {
         var wait = WaitingCommand(
-            .coordinator, for: .unresponsiveShard, timeWaited: coordinator.clock.now() - startedAt, firstKey: waitingWrite.keys.first,
-            connection: waitingWrite.connection)
-        wait.shardName = waitingWrite.shardNames.filter(coordinator.shardLinks.isUnresponsive).min()
+            .coordinator, for: .unresponsiveShard, timeWaited: coordinator.clock.now() - startedAt, firstKey: heldWrite.keys.first,
+            connection: heldWrite.connection)
+        wait.shardName = heldWrite.shardNames.filter(coordinator.shardLinks.isUnresponsive).min()
         return wait
     }
 
@@ -35,9 +35,9 @@ final class UnresponsiveShardWait: CoordinatorTask {
         }
         // Locate the keys again, since they may have moved away from the shard that does not answer.
         let layout = coordinator.currentShardLayout()
-        layout.locateMovingKeys(Set(waitingWrite.keys)) { [self] failure in
+        layout.locateMovingKeys(Set(heldWrite.keys)) { [self] failure in
             guard failure == nil else { return finish(failure) }
-            coordinator.shardLinks.checkAvailability(Set(waitingWrite.keys.compactMap(layout.servingShard)).sorted(), completion: finish)
+            coordinator.shardLinks.checkShardsRespond(Set(heldWrite.keys.compactMap(layout.servingShard)).sorted(), completion: finish)
         }
     }
 }

@@ -46,7 +46,7 @@ final class ClusterWideChange {
     /// shards were split off a shard that has applied the change, so that their copied data may already include it.
     private func applyOrPostpone(in shards: [ShardDescription], mayAlreadyBeApplied mayBeApplied: Bool) {
         for shard in shards {
-            if cluster.history.isTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
+            if cluster.history.isMergeTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
                 postponedMergeTargets[ordinal] = mayBeApplied
             } else {
                 unfinishedShardCount += 1
@@ -74,13 +74,15 @@ final class ClusterWideChange {
     private func forwardToSplitOffShards(of shard: ShardDescription, after own: ServiceReply) {
         let isDone = own == .outcome(.done)
         executorForShard(shard.id).execute(.query(.transfers), isLocal: false) { [self] reply in
-            guard let transfers = reply.decodedKeyTransfers else { return recordShardFinished(isDone ? .failed(.partlyApplied) : own) }
+            guard let transfers = reply.decodedKeyTransfers else {
+                return recordShardFinished(isDone ? .failed(.partiallyAppliedError) : own)
+            }
             if transfers.rangeAlreadyHandedOver(of: shard) != nil {
                 return recordShardFinished(.failed(.outdatedClusterMap(shard, hasWritten: isDone)))
             }
             let receivers = cluster.shards.filter { $0.source == shard.id }
             if isDone, receivers.contains(where: { transfers[.split(to: $0.id.rawValue)]?.stage == .handingOver }) {
-                return retryUntilDeadline(orFailWith: .partlyApplied) { [self] in forwardToSplitOffShards(of: shard, after: own) }
+                return retryUntilDeadline(orFailWith: .partiallyAppliedError) { [self] in forwardToSplitOffShards(of: shard, after: own) }
             }
             for receiver in receivers {
                 if transfers[.split(to: receiver.id.rawValue)]?.stage ?? .copying >= .handedOver {
@@ -116,7 +118,7 @@ final class ClusterWideChange {
         }
         guard let failure = replies.first(where: { $0 != .outcome(.done) }) else { return completion(.outcome(.done)) }
         let isExact = !failure.isDefiniteFailure || replies.allSatisfy(\.isDefiniteFailure)
-        completion(isExact ? failure : .failed(.partlyApplied))
+        completion(isExact ? failure : .failed(.partiallyAppliedError))
     }
 }
 

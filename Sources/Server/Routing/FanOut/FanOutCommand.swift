@@ -13,10 +13,10 @@ struct FanOutCommand {
         let originalKeyIndexes: [Int]
     }
 
-    private enum ReplyForm { case valuePerKey, versionPerKey, sumOfCounts }
+    private enum ReplyMergeRule { case valuePerKey, versionPerKey, sumOfCounts }
 
     let shardParts: [ShardPart]
-    private let replyForm: ReplyForm
+    private let mergeRule: ReplyMergeRule
     private let keyCount: Int
 
     /// Returns nil if the command has to be atomic as a whole, and so can't be split. `ordinals` has the index of each key's shard.
@@ -29,7 +29,7 @@ struct FanOutCommand {
             return (part as? any WriteOperation).map { .mutation(.write($0)) } ?? (part as? any ReadOperation).map { .query(.read($0)) }
                 ?? command
         }
-        replyForm = operation.map { type(of: $0).answersPerKey ? .valuePerKey : .sumOfCounts } ?? .versionPerKey
+        mergeRule = operation.map { type(of: $0).answersPerKey ? .valuePerKey : .sumOfCounts } ?? .versionPerKey
         keyCount = keys.count
         let positionsByOrdinal = Dictionary(grouping: ordinals.indices) { ordinals[$0] }
         shardParts = positionsByOrdinal.sorted { $0.key < $1.key }.map { ordinal, positions in
@@ -48,7 +48,7 @@ struct FanOutCommand {
 
     /// Merges the shards' replies into the reply to the whole command. `replies` is in the order of `shardParts`.
     func mergeReplies(_ replies: [ServiceReply]) -> ServiceReply {
-        switch replyForm {
+        switch mergeRule {
         case .valuePerKey:
             mergePerKeyReplies(replies, as: Outcome.values) { if case .values(let values) = $0 { Array(values) } else { nil } }
         case .versionPerKey:
@@ -64,7 +64,7 @@ struct FanOutCommand {
         var whole = [Item?](repeating: nil, count: keyCount)
         for (part, reply) in zip(shardParts, replies) {
             guard case .outcome(let own) = reply, let values = items(own), values.count == part.originalKeyIndexes.count else {
-                return overallFailure(reply)
+                return wholeCommandFailure(reply)
             }
             for (position, value) in zip(part.originalKeyIndexes, values) { whole[position] = value }
         }
@@ -75,20 +75,21 @@ struct FanOutCommand {
         invariant(replies.count == shardParts.count, "every part has one reply")
         var sum: Int64 = 0
         for reply in replies {
-            guard case .outcome(.integer(let number)) = reply else { return overallFailure(reply) }
+            guard case .outcome(.integer(let number)) = reply else { return wholeCommandFailure(reply) }
             sum &+= number
         }
         return .outcome(.integer(sum))
     }
 
     /// Returns the error of the whole command, given one part's failed or malformed `reply`.
-    private func overallFailure(_ reply: ServiceReply) -> ServiceReply {
+    private func wholeCommandFailure(_ reply: ServiceReply) -> ServiceReply {
         reply.isDefiniteFailure ? reply : .failed(.unavailable("a shard's answer does not fit the command"))
     }
 }
 
 extension ServiceFailure {
-    static let partlyApplied: ServiceFailure = .indeterminate("one shard's part of the command failed, another's may have been applied")
+    static let partiallyAppliedError: ServiceFailure = .indeterminate(
+        "one shard's part of the command failed, another's may have been applied")
 }
 
 extension ServiceReply {

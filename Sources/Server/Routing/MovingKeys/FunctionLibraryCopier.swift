@@ -19,7 +19,7 @@ struct FunctionLibraryCopier {
 
     /// Loads or deletes one library in the target shard to match the source, or answers `done` if they already agree. It changes one
     /// library per call, since one log entry might not hold all of them.
-    func synchronizeNextLibrary(completion: @escaping (AdministrationReply) -> Void) {
+    func syncNextLibrary(completion: @escaping (AdministrationReply) -> Void) {
         readLibraries(target, completion) { present in
             readLibraries(source, completion) { wanted in
                 let surplus: LibraryChange? = present.first { !wanted.contains($0) }.map { .delete(name: $0.name) }

@@ -30,7 +30,7 @@ extension KeyRoutes {
     }
 
     private func sendTestRead(along route: Route, completion: @escaping (ServiceReply) -> Void) {
-        if let arriving = route.movingKeysExecutor, !arriving.haveKeysArrived { return arriving.locateKeys(completion: completion) }
+        if let arriving = route.movingKeysExecutor, !arriving.haveKeysArrived { return arriving.findServingShard(completion: completion) }
         guard let owner = route.ownersOldestFirst.last else { return completion(.keysElsewhere) }
         let inherited = unprobedInheritedRanges.filter { route.keys.contains($0.firstKey) }
         // If these keys have not moved between shards, any answer from their shard shows that they are readable. The test read names no

@@ -53,7 +53,7 @@ final class KeyRoutes {
         for (shard, executor) in zip(cluster.shards, executors) where executorByShardID[shard.id] == nil {
             executorByShardID[shard.id] = executor
         }
-        for shard in cluster.removedShards { executorByShardID[shard.id] = RemovedShard() }
+        for shard in cluster.removedShards { executorByShardID[shard.id] = RemovedShardExecutor() }
         var earlier = routes[...]
         routes = cluster.history.routes.map { stretch in
             earlier = earlier.drop { $0.keys.ends(before: stretch.keys.lower) }
@@ -131,7 +131,7 @@ final class KeyRoutes {
             for (source, receiver) in zip(route.ownersOldestFirst, route.ownersOldestFirst.dropFirst()) {
                 sources[receiver, default: []].append(source)
             }
-            if arriving.isIdle, !isLocal { arriving.locateKeys { _ in } }
+            if arriving.isIdle, !isLocal { arriving.findServingShard { _ in } }
         }
         var stages: [[Int]] = []
         var indices: [ShardID: Int] = [:]
@@ -147,7 +147,7 @@ final class KeyRoutes {
     func checkAllKeysHaveArrivedLocally(then: @escaping (Bool) -> Void) {
         let moving = routes.compactMap(\.movingKeysExecutor).filter { !$0.canBypassRoute(forLocalRead: true) }
         gatherReplies(moving.count) {
-            moving[$0].locateKeys(forLocalRead: true, completion: $1)
+            moving[$0].findServingShard(forLocalRead: true, completion: $1)
         } then: { _ in
             then(moving.allSatisfy { $0.canBypassRoute(forLocalRead: true) })
         }
@@ -160,7 +160,7 @@ final class KeyRoutes {
             !$0.canBypassRoute(forLocalRead: true)
         }
         gatherReplies(moving.count) { index, done in
-            moving[index].locateKeys(forLocalRead: true, completion: done)
+            moving[index].findServingShard(forLocalRead: true, completion: done)
         } then: { replies in
             completion(replies.first { if case .failed = $0 { true } else { false } })
         }
@@ -169,7 +169,7 @@ final class KeyRoutes {
 
 /// Stands in for a shard that has been removed from the cluster. A shard is removed only when it has no keys and no open transactions. So
 /// this acknowledges late commits and aborts, and refuses everything else.
-private final class RemovedShard: CommandExecutor {
+private final class RemovedShardExecutor: CommandExecutor {
     var hasLocalTable: Bool { false }
     var waitingCommands: [WaitingCommand] { [] }
 

@@ -12,7 +12,7 @@ final class MovingKeysExecutor: CommandExecutor {
     /// The names of the shards through which the keys move, in reverse order: the destination, the shard that sends the keys to it, and so
     /// on.
     private let ownerNamesNewestFirst: [String]
-    private let leaderRoute: MovingKeysRoute
+    private let routeViaLeaders: MovingKeysRoute
     /// The route for reads from this node's own replicas. It locates the keys by asking those replicas, which can lag behind the leaders.
     /// If it asked the leaders instead, a local read could return older data than the previous read did.
     private let localReadRoute: MovingKeysRoute
@@ -33,24 +33,24 @@ final class MovingKeysExecutor: CommandExecutor {
         }
         destinationExecutor = holders[0]
         self.ownerNamesNewestFirst = ownerNamesNewestFirst
-        leaderRoute = makeRoute(isLocal: false)
+        routeViaLeaders = makeRoute(isLocal: false)
         localReadRoute = makeRoute(isLocal: true)
-        for other in earlier { leaderRoute.queueBehind(other.leaderRoute) }
+        for other in earlier { routeViaLeaders.waitForEarlierRoute(other.routeViaLeaders) }
     }
 
-    var haveKeysArrived: Bool { leaderRoute.haveKeysArrived }
-    var isIdle: Bool { leaderRoute.isIdle }
+    var haveKeysArrived: Bool { routeViaLeaders.haveKeysArrived }
+    var isIdle: Bool { routeViaLeaders.isIdle }
 
-    func canBypassRoute(forLocalRead isLocal: Bool) -> Bool { (isLocal ? localReadRoute : leaderRoute).canBeBypassed }
+    func canBypassRoute(forLocalRead isLocal: Bool) -> Bool { (isLocal ? localReadRoute : routeViaLeaders).canBeBypassed }
 
     /// The name of the shard that was last known to serve the keys.
-    var servingShardName: String { ownerNamesNewestFirst[leaderRoute.candidateExecutors.count - 1] }
+    var servingShardName: String { ownerNamesNewestFirst[routeViaLeaders.candidateExecutors.count - 1] }
 
-    func locateKeys(forLocalRead isLocal: Bool = false, completion: @escaping (ServiceReply) -> Void) {
-        (isLocal ? localReadRoute : leaderRoute).locateKeys(completion: completion)
+    func findServingShard(forLocalRead isLocal: Bool = false, completion: @escaping (ServiceReply) -> Void) {
+        (isLocal ? localReadRoute : routeViaLeaders).findServingShard(completion: completion)
     }
 
-    var hasLocalTable: Bool { destinationExecutor().hasLocalTable && leaderRoute.servingShardExecutor.hasLocalTable }
+    var hasLocalTable: Bool { destinationExecutor().hasLocalTable && routeViaLeaders.servingShardExecutor.hasLocalTable }
     // Empty, since each underlying shard lists its own waiting commands for `DECREE WAITS`.
     var waitingCommands: [WaitingCommand] { [] }
 
@@ -63,31 +63,31 @@ final class MovingKeysExecutor: CommandExecutor {
             guard isLocal, !localReadRoute.haveKeysArrived else {
                 return destinationExecutor().execute(command, isLocal: isLocal, connection: connection, completion: completion)
             }
-            localReadRoute.locateKeys { [owner = destinationExecutor] reply in
+            localReadRoute.findServingShard { [owner = destinationExecutor] reply in
                 if case .failed = reply { completion(reply) } else { owner().execute(command, isLocal: true, completion: completion) }
             }
         case .query(.databaseSizes), .query(.keyCounts), .query(.libraries), .query(.transfers):
             destinationExecutor().execute(command, isLocal: isLocal, connection: connection, completion: completion)
         case .query(.read(is StopAwaiting)):
-            for former in leaderRoute.candidateExecutors.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
+            for former in routeViaLeaders.candidateExecutors.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
             destinationExecutor().execute(command, isLocal: isLocal, completion: completion)
         // The long poll of a blocking command can take seconds, and would hold up other commands on the route. So use the route only to
         // find the keys' shard, and send the poll there directly.
-        case .query(.read(is AwaitElements)) where !leaderRoute.haveKeysArrived:
-            leaderRoute.locateKeys { [leaderRoute] reply in
+        case .query(.read(is AwaitElements)) where !routeViaLeaders.haveKeysArrived:
+            routeViaLeaders.findServingShard { [routeViaLeaders] reply in
                 if case .failed = reply {
                     completion(reply)
                 } else {
-                    leaderRoute.servingShardExecutor.execute(command, isLocal: isLocal, completion: completion)
+                    routeViaLeaders.servingShardExecutor.execute(command, isLocal: isLocal, completion: completion)
                 }
             }
-        default: (isLocal ? localReadRoute : leaderRoute).execute(command, of: connection, completion: completion)
+        default: (isLocal ? localReadRoute : routeViaLeaders).execute(command, of: connection, completion: completion)
         }
     }
 
-    func tableForLeaseReads() -> LeasedTable? { leaderRoute.canBeBypassed ? destinationExecutor().tableForLeaseReads() : nil }
+    func tableForLeaseReads() -> LeasedTable? { routeViaLeaders.canBeBypassed ? destinationExecutor().tableForLeaseReads() : nil }
     func answerInline(_ procedure: Procedure) -> Outcome? {
-        leaderRoute.canBeBypassed ? destinationExecutor().answerInline(procedure) : nil
+        routeViaLeaders.canBeBypassed ? destinationExecutor().answerInline(procedure) : nil
     }
 
     func setKeyChangeReporting(_ isWanted: Bool) { destinationExecutor().setKeyChangeReporting(isWanted) }

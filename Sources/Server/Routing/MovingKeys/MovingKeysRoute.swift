@@ -13,7 +13,7 @@ import DequeModule
 /// that a later one has overtaken fails instead.
 final class MovingKeysRoute {
     /// The shard that was found to serve the keys, with the state of its key moves (splits and merges) when it was asked.
-    private struct KeyLocation: Equatable {
+    private struct ServingShardLocation: Equatable {
         let candidateShardIndex: Int
         let keyTransfers: KeyTransfers
     }
@@ -25,8 +25,8 @@ final class MovingKeysRoute {
         /// The request's position in the order of arrival.
         let arrivalNumber: UInt64
         let arrivedAt: Instant
-        var lastRefusingLocation: KeyLocation?
-        var isOvertaken: Bool = false
+        var lastRefusingLocation: ServingShardLocation?
+        var wasOvertakenByLaterRequest: Bool = false
     }
 
     private struct CandidateShard {
@@ -51,7 +51,7 @@ final class MovingKeysRoute {
     private var candidateShards: [CandidateShard]
     /// The index in `candidateShards` of the shard that owned the keys before any move.
     private let originalOwnerIndex: Int
-    private var keyLocation: KeyLocation?
+    private var servingShardLocation: ServingShardLocation?
     private var keyLocationExpiresAt: Instant = .zero
     /// The requests that have yet to be sent, or sent again, in the order of their arrival.
     private var waitingRequests: Deque<Request> = []
@@ -96,16 +96,16 @@ final class MovingKeysRoute {
 
     /// Holds back this route's commands until those on `earlier` have finished, so that commands keep their order. `earlier` is the route
     /// that these keys had under the previous cluster map.
-    func queueBehind(_ earlier: MovingKeysRoute) {
+    func waitForEarlierRoute(_ earlier: MovingKeysRoute) {
         undrainedOldRouteCount += 1
-        earlier.locateKeys { [self] _ in
+        earlier.findServingShard { [self] _ in
             undrainedOldRouteCount -= 1
             sendWaitingRequests()
         }
     }
 
     /// Finds the shard that serves the keys, by sending a trivial read behind all earlier commands. `completion` gets that read's reply.
-    func locateKeys(completion: @escaping (ServiceReply) -> Void) {
+    func findServingShard(completion: @escaping (ServiceReply) -> Void) {
         execute(.query(.read(CountExisting(keys: [firstKey]))), of: .nodeInternal, completion: completion)
     }
 
@@ -114,7 +114,7 @@ final class MovingKeysRoute {
             return servingShardExecutor.execute(command, isLocal: isForLocalReads, connection: connection, completion: completion)
         }
         let now = clock.now()
-        if isIdle, now >= keyLocationExpiresAt { keyLocation = nil }
+        if isIdle, now >= keyLocationExpiresAt { servingShardLocation = nil }
         lastArrivalNumber += 1
         waitingRequests.append(
             Request(command: command, connection: connection, completion: completion, arrivalNumber: lastArrivalNumber, arrivedAt: now))
@@ -128,13 +128,13 @@ final class MovingKeysRoute {
         isSendingWaitingRequests = true
         defer { isSendingWaitingRequests = false }
         while undrainedOldRouteCount == 0, !waitingRequests.isEmpty {
-            if let keyLocation {
-                send(waitingRequests.removeFirst(), to: keyLocation)
+            if let servingShardLocation {
+                send(waitingRequests.removeFirst(), to: servingShardLocation)
             } else if requestsInFlight > 0 {
                 return
             } else if haveKeysArrived {
                 let request = waitingRequests.removeFirst()
-                if request.isOvertaken {
+                if request.wasOvertakenByLaterRequest {
                     request.completion(.failed(.overtakenDuringKeyMove))
                     continue
                 }
@@ -150,11 +150,11 @@ final class MovingKeysRoute {
 
     // MARK: Sending commands to the keys' old shard
 
-    private func send(_ request: Request, to location: KeyLocation) {
+    private func send(_ request: Request, to location: ServingShardLocation) {
         // Do not resend a request to a shard that has already refused it, unless that shard's key moves have progressed since. The shard
         // still serves this route's keys, so it must have refused because the request's script uses some other key.
         guard request.lastRefusingLocation != location else { return request.completion(.keysElsewhere) }
-        guard !request.isOvertaken else { return request.completion(.failed(.overtakenDuringKeyMove)) }
+        guard !request.wasOvertakenByLaterRequest else { return request.completion(.failed(.overtakenDuringKeyMove)) }
         requestsInFlight += 1
         if mustKeepOrder(request) { reorderingDetector.recordSend(of: request.connection) }
         candidateShards[location.candidateShardIndex].executor().execute(
@@ -165,10 +165,10 @@ final class MovingKeysRoute {
         }
     }
 
-    private func handleReply(_ request: Request, _ reply: ServiceReply, at asked: KeyLocation) {
+    private func handleReply(_ request: Request, _ reply: ServiceReply, at asked: ServingShardLocation) {
         requestsInFlight -= 1
         switch reply {
-        case .keysElsewhere, .failed(.unavailable), .failed(.indeterminate), .failed(.replicaTooStale): keyLocation = nil
+        case .keysElsewhere, .failed(.unavailable), .failed(.indeterminate), .failed(.replicaTooStale): servingShardLocation = nil
         case .outcome: keyLocationExpiresAt = clock.now() + Self.keyLocationTimeToLive
         case .failed: break
         }
@@ -195,7 +195,7 @@ final class MovingKeysRoute {
     private func markRequests(of connection: ConnectionID, asOvertakenBy arrivalNumber: UInt64) {
         for (index, request) in waitingRequests.enumerated()
         where request.arrivalNumber < arrivalNumber && request.connection == connection && mustKeepOrder(request) {
-            waitingRequests[index].isOvertaken = true
+            waitingRequests[index].wasOvertakenByLaterRequest = true
         }
     }
 
@@ -207,10 +207,10 @@ final class MovingKeysRoute {
             guard holder < candidateShards.count else { return }
             // A new shard claims to serve every key until its split starts, although it has none. So believe `serves` only if the shard is
             // the keys' original owner, or has recorded that keys are moving in.
-            if let transfers = reply.decodedKeyTransfers, holder == originalOwnerIndex || transfers.incoming != nil,
+            if let transfers = reply.decodedKeyTransfers, holder == originalOwnerIndex || transfers.initialTransfer != nil,
                 transfers.serves(firstKey)
             {
-                recordKeyLocation(KeyLocation(candidateShardIndex: holder, keyTransfers: transfers))
+                recordKeyLocation(ServingShardLocation(candidateShardIndex: holder, keyTransfers: transfers))
             } else {
                 handleNegativeProbe(holder, reply)
             }
@@ -218,16 +218,16 @@ final class MovingKeysRoute {
         }
     }
 
-    private func recordKeyLocation(_ found: KeyLocation) {
+    private func recordKeyLocation(_ found: ServingShardLocation) {
         candidateShards.removeLast(candidateShards.count - found.candidateShardIndex - 1)
         candidateShards[found.candidateShardIndex].isProbeThrottled = false
         clearProbeReplies()
-        keyLocation = requestsInFlight == 0 && !haveKeysArrived ? found : nil
+        servingShardLocation = requestsInFlight == 0 && !haveKeysArrived ? found : nil
         keyLocationExpiresAt = clock.now() + Self.keyLocationTimeToLive
     }
 
     private func handleNegativeProbe(_ holder: Int, _ reply: ServiceReply) {
-        guard keyLocation == nil, requestsInFlight == 0, let first = waitingRequests.first else {
+        guard servingShardLocation == nil, requestsInFlight == 0, let first = waitingRequests.first else {
             return candidateShards[holder].isProbeThrottled = false
         }
         candidateShards[holder].lastProbeReply = reply

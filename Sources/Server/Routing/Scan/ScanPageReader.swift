@@ -22,7 +22,7 @@ struct ScanPageReader {
 
     /// Reads from `cursor` on, shard by shard, until the page is full. A cursor that lies beyond the last shard ends the scan without an
     /// error, as an invalid cursor does in Redis.
-    func fillPage(from cursor: UInt64, found: [Key] = [], shardsVisited shardCount: Int = 1) {
+    func readUntilPageIsFull(from cursor: UInt64, found: [Key] = [], shardsVisited shardCount: Int = 1) {
         guard let step = ScanPosition(at: ScanCursor(rawValue: cursor), in: cluster()) else { return finish(found, next: 0) }
         scanShard(step, requestedKeyCount - found.count) { reply in
             // If a shard fails, the keys of the earlier shards are still returned. The next page starts at this shard, and reports the
@@ -39,7 +39,7 @@ struct ScanPageReader {
             else {
                 return finish(keys, next: following)
             }
-            fillPage(from: following, found: keys, shardsVisited: shardCount + 1)
+            readUntilPageIsFull(from: following, found: keys, shardsVisited: shardCount + 1)
         }
     }
 

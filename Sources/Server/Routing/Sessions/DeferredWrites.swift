@@ -20,7 +20,7 @@ struct DeferredWrites {
     private var writes: [CommandID: Write] = [:]
     private var lastWriteByConnection: [ConnectionID: CommandID] = [:]
     private let timeout: TimeSpan
-    /// The lowest command id that was answered since the last `processTimeouts`, and the time of the latest answer. That progress extends
+    /// The lowest command id that was answered since the last `expireAndListWrites`, and the time of the latest answer. That progress extends
     /// the timeouts of the session's later commands. They may be long reads in the log, which a replica answers one by one, and for which
     /// the leader can't confirm that they are still waiting.
     private var lowestAnsweredSinceLastPoll: (id: CommandID, at: Instant)?
@@ -90,7 +90,7 @@ struct DeferredWrites {
     /// Removes the writes that have timed out: for a whole `timeout`, the leader has not confirmed that they are still waiting. `lost` has
     /// their completions. `open` has the ids of the remaining writes, and `overdue` those of them that should be cancelled for waiting too
     /// long.
-    mutating func processTimeouts(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
+    mutating func expireAndListWrites(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
         let ids = writes.keys.sorted()
         if let (answered, time) = lowestAnsweredSinceLastPoll.take() {
             for (id, write) in writes where id.session == answered.session && id > answered {

@@ -68,12 +68,12 @@ struct LeaderSearch {
 
     mutating func chooseLeaderForRetry(at now: Instant) {
         guard case .askingPeers(let answered) = leaderInfoSource else { return }
-        presumedLeader = answered.flatMap { now < $0.until ? $0.node : nil } ?? nextPeer
+        presumedLeader = answered.flatMap { now < $0.until ? $0.node : nil } ?? nextPeerToTry
     }
 
-    mutating func skipUnresponsiveLeader() { if isAskingPeers { presumedLeader = nextPeer } }
+    mutating func skipUnresponsiveLeader() { if isAskingPeers { presumedLeader = nextPeerToTry } }
 
-    private var nextPeer: NodeID? {
+    private var nextPeerToTry: NodeID? {
         guard let presumedLeader, let index = peers.firstIndex(of: presumedLeader) else { return peers.first }
         return peers[(index + 1) % peers.count]
     }

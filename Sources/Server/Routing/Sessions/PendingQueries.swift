@@ -54,7 +54,7 @@ final class PendingQueries {
     }
 
     /// When the oldest query was last sent. Nil if there is none, or if it has yet to be sent.
-    var oldestQuerySentAt: Instant? { queries[queries.lowestUnansweredNumber]?.lastSend?.sentAt }
+    var oldestQuerySentAt: Instant? { queries[queries.lowestUnansweredNumber]?.lastSendAttempt?.sentAt }
 
     subscript(token: UInt64) -> PendingQuery? { queries[token & (1 << PendingQuery.queryNumberBitsInToken - 1)] }
 
@@ -76,7 +76,7 @@ final class PendingQueries {
         pending.queryNumber = queries.append(pending)
         pending.deadline = timing.now + requestTimeout
         pending.answerCountWhenQueued = pipeline.acceptedAnswerCount
-        pending.lastSend = nil
+        pending.lastSendAttempt = nil
         pending.usesReadLease = localReplicaHasReadLease && !pending.query.needsLeader
         if !pending.usesReadLease {
             if pipeline.queries.last?.usesReadLease == true { resendToLeader(pipeline) }
@@ -97,7 +97,7 @@ final class PendingQueries {
                 return
             }
             let token = next.requestToken(for: replica)
-            next.lastSend = (replica, token, timing.now)
+            next.lastSendAttempt = (replica, token, timing.now)
             pipeline.queriesInFlight += 1
             sendMessage(.query(token: token, next.query, connection: pipeline.connection.rawValue), replica)
         }
@@ -108,7 +108,7 @@ final class PendingQueries {
             if exchange(&pending.usesReadLease, with: false), pipeline.connection.isRealClientConnection {
                 readsForwardedToLeaderCount += 1
             }
-            pending.lastSend = nil
+            pending.lastSendAttempt = nil
         }
         pipeline.queriesInFlight = 0
         sendReadyQueries(pipeline)
@@ -123,8 +123,8 @@ final class PendingQueries {
     /// Sends the pipeline's next queries, and drops the pipeline once it is empty. If the first query has to be resent because its answer
     /// came out of order, all later queries are resent too. Their answers could otherwise show older data than the first query's new
     /// answer.
-    private func advancePipeline(_ pipeline: PendingQuery.ConnectionPipeline) {
-        if pipeline.queriesInFlight > 0, pipeline.queries[0].lastSend == nil {
+    private func sendNextQueriesOrRemove(_ pipeline: PendingQuery.ConnectionPipeline) {
+        if pipeline.queriesInFlight > 0, pipeline.queries[0].lastSendAttempt == nil {
             pipeline.acceptedAnswerCount &+= 1
             for pending in pipeline.queries { pending.answerCountWhenQueued = pipeline.acceptedAnswerCount }
             pipeline.queriesInFlight = 0
@@ -137,11 +137,11 @@ final class PendingQueries {
 
     /// Returns the query that the answer with this request token belongs to. The caller then has to finish or pause that query. Returns nil
     /// if the query is unknown, or if the answer is out of order and is discarded.
-    func acceptAnswer(forToken token: UInt64, from replica: NodeID) -> PendingQuery? {
+    func matchAnswerToQuery(forToken token: UInt64, from replica: NodeID) -> PendingQuery? {
         guard let pending = self[token] else { return nil }
         guard pending.isAnswerInOrder(token, from: replica) else {
-            if pending.matchesLastSend(token, to: replica) { pending.lastSend = nil }
-            advancePipeline(pending.pipeline)
+            if pending.matchesLastSend(token, to: replica) { pending.lastSendAttempt = nil }
+            sendNextQueriesOrRemove(pending.pipeline)
             return nil
         }
         pending.pipeline.lastAnsweringReplica = replica
@@ -155,7 +155,7 @@ final class PendingQueries {
         guard let index = pipeline.queries.firstIndex(where: { $0 === pending }) else { violated("a query is answered once") }
         _ = queries.remove(pipeline.queries.remove(at: index).queryNumber)
         if index < pipeline.queriesInFlight { pipeline.queriesInFlight -= 1 }
-        advancePipeline(pipeline)
+        sendNextQueriesOrRemove(pipeline)
         pending.completion(reply)
     }
 
@@ -206,6 +206,6 @@ final class PendingQueries {
         guard pipeline.queriesAwaitingLocks == 0 else { return }
         pausedQueryCount -= pipeline.pausedQueries.count
         exchange(&pipeline.pausedQueries, with: []).forEach(add)
-        advancePipeline(pipeline)
+        sendNextQueriesOrRemove(pipeline)
     }
 }

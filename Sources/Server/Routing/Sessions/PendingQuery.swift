@@ -43,7 +43,7 @@ final class PendingQuery {
     var answerCountWhenQueued: UInt16 = 0
     /// To which replica, with which request token and when the query was last sent. Nil if it has yet to be sent, or if the answer was
     /// discarded as out of order.
-    var lastSend: (replica: NodeID, token: UInt64, sentAt: Instant)?
+    var lastSendAttempt: (replica: NodeID, token: UInt64, sentAt: Instant)?
 
     init(_ query: Query, in pipeline: ConnectionPipeline, at now: Instant, completion: @escaping ShardClient.Completion) {
         self.query = query
@@ -57,7 +57,9 @@ final class PendingQuery {
             << Self.queryNumberBitsInToken
     }
 
-    func matchesLastSend(_ token: UInt64, to replica: NodeID) -> Bool { lastSend?.token == token && lastSend?.replica == replica }
+    func matchesLastSend(_ token: UInt64, to replica: NodeID) -> Bool {
+        lastSendAttempt?.token == token && lastSendAttempt?.replica == replica
+    }
 
     /// Whether an answer with this request token can be accepted: the query is the oldest in its pipeline, and the answer can't show older
     /// data than the previous answer did.

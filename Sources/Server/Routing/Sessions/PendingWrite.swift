@@ -46,7 +46,7 @@ final class PendingWrite {
 
     /// Converts the outcome of the log entry into the outcome that the client expects. They differ for a long transaction, which the leader
     /// runs like a script: the transaction's outcome is then encoded inside the script's reply.
-    func clientOutcome(from logged: Outcome) -> Outcome {
+    func outcomeForClient(from logged: Outcome) -> Outcome {
         guard case .value(let reply?) = logged, isPlainTransaction else { return logged }
         return Procedure.outcome(inReply: reply) ?? .failed(.alreadyAnswered)
     }
@@ -56,5 +56,5 @@ final class PendingWrite {
     var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
     var isLockRequest: Bool { if case .twoPhase(let step) = mutation { step.isLock } else { false } }
 
-    var opensSession: Bool { if case .openSession = mutation { true } else { false } }
+    var isOpenSessionCommand: Bool { if case .openSession = mutation { true } else { false } }
 }

@@ -61,7 +61,7 @@ final class ShardClient {
     /// The number of unanswered writes that `pendingWrites` does not count, because it stores a batch of writes that share a log entry as
     /// one element. `unansweredWriteCount` adds this number.
     private var extraBatchedWriteCount = 0
-    private var sendPass = WriteSendPass(from: 1)
+    private var currentSendPass = WriteSendPass(from: 1)
     /// The most writes that may be in flight, not counting those that the leader has reported as queued. A leader that refuses one write
     /// also refuses all later ones, which then have to be sent again. So a refusal halves this window, and each answer widens it by one.
     private var sendWindow = UInt64.max
@@ -130,12 +130,14 @@ final class ShardClient {
 
     func write(_ mutation: Mutation, of connection: ConnectionID, completion: @escaping Completion) {
         if let refusal = limits.tooLargeError(of: .mutation(mutation)) { return completion(.failed(refusal)) }
-        guard remainingWriteCapacity > 0 else { return completion(.failed(clientErrors.queueFull)) }
+        guard remainingWriteCapacity > 0 else { return completion(.failed(clientErrors.queueFullError)) }
         guard !deferredWrites.hasWrite(of: connection, outside: session.id) else {
             return completion(.failed(clientErrors.blockedByPreviousSession))
         }
         openSessionIfNeeded()
-        if pendingWrites.nextNumber - max(pendingWrites.lowestUnansweredNumber, lastKeepAliveSequences.queued) >= Sessions.outcomesMax / 2 {
+        if pendingWrites.nextNumber - max(pendingWrites.lowestUnansweredNumber, lastKeepAliveSequences.queued) >= Sessions
+            .sequenceDistanceMax / 2
+        {
             queueSessionKeepAlive()
         }
         _ = pendingWrites.append(
@@ -154,7 +156,7 @@ final class ShardClient {
 
     func query(_ query: Query, of connection: ConnectionID = .nodeInternal, completion: @escaping Completion) {
         if leader != localNode, let refusal = limits.tooLargeError(of: .query(query)) { return completion(.failed(refusal)) }
-        guard unansweredQueryCount < limits.unansweredClientReadsMax else { return completion(.failed(clientErrors.queueFull)) }
+        guard unansweredQueryCount < limits.unansweredClientReadsMax else { return completion(.failed(clientErrors.queueFullError)) }
         pendingQueries.add(query, of: connection, completion: completion)
     }
 
@@ -176,7 +178,7 @@ final class ShardClient {
         guard case .none = session else { return }
         invariant(pendingWrites.isEmpty, "the command that opens a session is its first write")
         session = .opening(SessionID(node: localNode.rawValue, random: timing.random()))
-        sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
+        currentSendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
         let open = Mutation.openSession(timeToLive: UInt64(limits.sessionTimeToLive.milliseconds))
         _ = pendingWrites.append(PendingWrite(mutation: open, deadline: .distantFuture, completion: nil))
     }
@@ -203,19 +205,19 @@ final class ShardClient {
 
     private func resendAll() {
         hasLeaderStreamClosed = false
-        resend(in: WriteSendPass(from: pendingWrites.lowestUnansweredNumber))
+        resendUnanswered(in: WriteSendPass(from: pendingWrites.lowestUnansweredNumber))
     }
 
     private func retryAtSameLeader() {
         let first = pendingWrites.lowestUnansweredNumber
-        let partial = connectionsToRetry.map { sendPass.makePartialResendPass(from: first, for: $0) }
-        resend(in: partial ?? WriteSendPass(from: first, skipResendBelowSequence: sendPass.skipResendBelowSequence))
+        let partial = connectionsToRetry.map { currentSendPass.makePartialResendPass(from: first, for: $0) }
+        resendUnanswered(in: partial ?? WriteSendPass(from: first, skipResendBelowSequence: currentSendPass.skipResendBelowSequence))
     }
 
-    private func resend(in pass: WriteSendPass) {
+    private func resendUnanswered(in pass: WriteSendPass) {
         retryAt = nil
         resendPostponedUntil = .zero
-        sendPass = pass
+        currentSendPass = pass
         for number in pendingWrites.unansweredNumbers { pendingWrites[number]?.isQueuedAtLeader = false }
         sendPendingWrites()
         pendingQueries.leader = leader
@@ -226,27 +228,27 @@ final class ShardClient {
     }
 
     private func sendPendingWrites() {
-        sendPass.advanceSendWindowStart(in: pendingWrites)
-        guard sendPass.nextSequenceToSend < pendingWrites.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
+        currentSendPass.advanceSendWindowStart(in: pendingWrites)
+        guard currentSendPass.nextSequenceToSend < pendingWrites.nextNumber, let leader, let id = session.id, retryAt == nil else { return }
         let now = timing.now
-        // The shard stores the outcome of every write from `base` on, but at most `Sessions.outcomesMax` for each session. So send only
+        // The shard stores the outcome of every write from `base` on, but at most `Sessions.sequenceDistanceMax` for each session. So send only
         // that many writes beyond `base`.
         let base = max(pendingWrites.lowestUnansweredNumber, lastKeepAliveSequences.answered)
-        let end = min(pendingWrites.nextNumber, base + UInt64(Sessions.outcomesMax))
-        while sendPass.nextSequenceToSend < end,
-            sendPass.nextSequenceToSend < sendPass.sendWindowStartSequence
-                || sendPass.nextSequenceToSend - sendPass.sendWindowStartSequence < sendWindow
+        let end = min(pendingWrites.nextNumber, base + UInt64(Sessions.sequenceDistanceMax))
+        while currentSendPass.nextSequenceToSend < end,
+            currentSendPass.nextSequenceToSend < currentSendPass.sendWindowStartSequence
+                || currentSendPass.nextSequenceToSend - currentSendPass.sendWindowStartSequence < sendWindow
         {
-            let number = sendPass.nextSequenceToSend
+            let number = currentSendPass.nextSequenceToSend
             guard let write = pendingWrites[number] else {
-                sendPass.nextSequenceToSend = pendingWrites.firstUnansweredNumber(from: number)
+                currentSendPass.nextSequenceToSend = pendingWrites.firstUnansweredNumber(from: number)
                 continue
             }
-            guard session.isOpen || write.opensSession else { return }
+            guard session.isOpen || write.isOpenSessionCommand else { return }
             let isOrdered = write.connection.isRealClientConnection
             let lastDeferred = isOrdered ? deferredWrites.lastSequence(of: write.connection, in: id) : 0
-            let previous = sendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred)
-            if sendPass.shouldSkip(write, at: number) { continue }
+            let previous = currentSendPass.recordSend(write, in: pendingWrites, lastDeferred: lastDeferred)
+            if currentSendPass.shouldSkipResend(write, at: number) { continue }
             var mutation = write.mutationForNextAttempt
             if write.isSessionKeepAlive, number > pendingWrites.lowestUnansweredNumber {
                 mutation = .keepSession(unanswered: Array(pendingWrites.unansweredNumbers.prefix { $0 < number }))
@@ -276,10 +278,11 @@ final class ShardClient {
         case .outcome(let session, let sequence, let outcome):
             if sender == localNode, leader != localNode, isLockRequest(CommandID(session: session, sequence: sequence)) { return }
             if deferredWrites.count > 0 { recordDeferredWriteOutcome(CommandID(session: session, sequence: sequence), outcome) }
-            if session == self.session.id { handleOutcome(sequence, outcome) }
+            if session == self.session.id { handleWriteOutcome(sequence, outcome) }
             sendPendingWrites()
         case .waiting(let session, let sequence):
-            guard session == self.session.id, sender == leader, sequence < sendPass.nextSequenceToSend, let write = pendingWrites[sequence]
+            guard session == self.session.id, sender == leader, sequence < currentSendPass.nextSequenceToSend,
+                let write = pendingWrites[sequence]
             else { return }
             write.isQueuedAtLeader = true
             write.lastSentAt = timing.now
@@ -291,7 +294,7 @@ final class ShardClient {
         case .refused(let session, let sequence, let refusal):
             if session == self.session.id { handleRefusal(sequence, refusal, by: sender) }
         case .answer(let token, let outcome):
-            guard let pending = pendingQueries.acceptAnswer(forToken: token, from: sender) else { return }
+            guard let pending = pendingQueries.matchAnswerToQuery(forToken: token, from: sender) else { return }
             guard case .failed(.locked) = outcome else { return pendingQueries.finish(pending, with: .outcome(outcome)) }
             pendingQueries.pauseForLockedKeys(at: pending, retryDelay: Self.retryDelayAfterRefusal) {
                 write(.transaction($0), of: .queriesSentThroughLog, completion: $1)
@@ -317,34 +320,34 @@ final class ShardClient {
         (deferredWrites[id] ?? (id.session == session.id ? pendingWrites[id.sequence] : nil))?.isLockRequest == true
     }
 
-    private func handleOutcome(_ sequence: UInt64, _ outcome: Outcome) {
+    private func handleWriteOutcome(_ sequence: UInt64, _ outcome: Outcome) {
         guard let write = pendingWrites[sequence] else { return }
         switch outcome {
         case .failed(.noSession): handleLostSession(at: sequence)
-        case .failed(.sessionFull) where write.opensSession: failWritesForLackOfSession()
-        case .failed where write.opensSession:
+        case .failed(.sessionFull) where write.isOpenSessionCommand: failWritesForLackOfSession()
+        case .failed where write.isOpenSessionCommand:
             handleLostSession(at: sequence)
             scheduleRetry()
         case .failed(.outOfOrder), .failed(.sessionFull), .failed(.takesLong):
             // Count the first refusal of a long transaction as progress, which extends the write timeouts. Each such refusal takes the
             // shard some time, and writes that are queued behind many long transactions must not time out.
             if outcome == .failed(.takesLong), !exchange(&write.wasRefusedAsLongRunning, with: true) { lastWriteProgressAt = timing.now }
-            if outcome == .failed(.sessionFull), pendingWrites.hasGaps, pendingWrites[lastKeepAliveSequences.queued] == nil {
+            if outcome == .failed(.sessionFull), pendingWrites.hasOutOfOrderAnswers, pendingWrites[lastKeepAliveSequences.queued] == nil {
                 queueSessionKeepAlive()
             }
             if outcome == .failed(.takesLong) { allowsPartialRetries = true }
             // Retry. The leader runs a transaction that was too long like a script this time. If the session's store of outcomes was full,
             // resending all writes frees space, since each command tells the shard which outcomes it can drop. Do not decrement
             // `possiblyAppliedSendCount`: both the leader and the local replica can report this failure, so it could be decremented twice.
-            sendPass.skipResendBelowSequence = 0
+            currentSendPass.skipResendBelowSequence = 0
             scheduleRetry(onlyFor: allowsPartialRetries && outcome != .failed(.sessionFull) ? write.connection : nil)
         case .failed(.deferred):
-            removeWrite(answered: sequence)
+            removePendingWrite(answered: sequence)
             if let id = session.id { deferredWrites.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
         case .failed(.alreadyAnswered):
             pendingWrites.remove(sequence)?.completion?(.failed(clientErrors.indeterminate))
         case .value(Procedure.diskFullReply) where write.procedure != nil || write.isPlainTransaction:
-            removeWrite(answered: sequence)
+            removePendingWrite(answered: sequence)
             write.completion?(.failed(clientErrors.diskFull))
         case _ where write.isProcedureReadConflict(outcome):
             _ = pendingWrites.remove(sequence)
@@ -353,25 +356,25 @@ final class ShardClient {
             write.isQueuedAtLeader = false
             _ = pendingWrites.append(write)
         case .done, .set, .value, .values, .integer, .integers, .page, .type, .transaction, .items, .failed:
-            removeWrite(answered: sequence)
-            if write.opensSession, let id = session.id {
+            removePendingWrite(answered: sequence)
+            if write.isOpenSessionCommand, let id = session.id {
                 session = .open(id)
-                sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
+                currentSendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
             }
             if write.isSessionKeepAlive { lastKeepAliveSequences.answered = max(lastKeepAliveSequences.answered, sequence) }
-            write.completion?(.outcome(write.clientOutcome(from: outcome)))
+            write.completion?(.outcome(write.outcomeForClient(from: outcome)))
         }
     }
 
     private func recordDeferredWriteOutcome(_ id: CommandID, _ outcome: Outcome) {
         guard let write = deferredWrites[id] else { return }
-        deferredWrites.recordOutcome(outcome, of: id, at: timing.now)?(.outcome(write.clientOutcome(from: outcome)))
+        deferredWrites.recordOutcome(outcome, of: id, at: timing.now)?(.outcome(write.outcomeForClient(from: outcome)))
     }
 
     /// Asks the leader for the outcomes of the deferred writes (logged, but not executed yet), since the messages with those outcomes can
     /// get lost. Also fails the writes that the leader no longer reports as waiting, and asks to cancel those that have waited too long.
     private func pollDeferredWriteOutcomes() {
-        let (open, overdue, lost) = deferredWrites.processTimeouts(at: timing.now)
+        let (open, overdue, lost) = deferredWrites.expireAndListWrites(at: timing.now)
         for completion in lost { completion(.failed(clientErrors.indeterminate)) }
         if !overdue.isEmpty { onDeferredWritesOverdue(overdue) }
         guard !open.isEmpty else { return }
@@ -385,12 +388,16 @@ final class ShardClient {
 
     private func shrinkSendWindow() {
         guard retryAt == nil else { return }
-        sendPass.advanceSendWindowStart(in: pendingWrites)
+        currentSendPass.advanceSendWindowStart(in: pendingWrites)
         sendWindow = max(
-            1, min(sendWindow, max(sendPass.nextSequenceToSend, sendPass.sendWindowStartSequence) - sendPass.sendWindowStartSequence) / 2)
+            1,
+            min(
+                sendWindow,
+                max(currentSendPass.nextSequenceToSend, currentSendPass.sendWindowStartSequence) - currentSendPass.sendWindowStartSequence)
+                / 2)
     }
 
-    private func removeWrite(answered sequence: UInt64) {
+    private func removePendingWrite(answered sequence: UInt64) {
         let isOldest = sequence == pendingWrites.lowestUnansweredNumber
         let isFromClient = pendingWrites.remove(sequence)?.deadline != .distantFuture
         if isOldest, isFromClient, !pendingWrites.isEmpty { lastWriteProgressAt = timing.now }
@@ -403,8 +410,8 @@ final class ShardClient {
         write.possiblyAppliedSendCount = max(0, write.possiblyAppliedSendCount - 1)
         guard !leaderSearch.isStaleRefusal(refusal, of: sender) else { return }
         shrinkSendWindow()
-        if retryAt == nil || sequence < sendPass.skipResendBelowSequence {
-            sendPass.skipResendBelowSequence = refusal == .busy && sender == leader ? sequence : 0
+        if retryAt == nil || sequence < currentSendPass.skipResendBelowSequence {
+            currentSendPass.skipResendBelowSequence = refusal == .busy && sender == leader ? sequence : 0
         }
         switch refusal {
         case .busy, .diskFull:
@@ -449,7 +456,7 @@ final class ShardClient {
     private func failWritesForLackOfSession() {
         let completions = pendingWrites.unansweredNumbers.compactMap { pendingWrites.remove($0)?.completion }
         dropSession()
-        sendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
+        currentSendPass = WriteSendPass(from: pendingWrites.lowestUnansweredNumber)
         for completion in completions { completion(.failed(clientErrors.tooManySessions)) }
     }
 
@@ -522,14 +529,14 @@ final class ShardClient {
         guard leader != nil else { return .distantFuture }
         let query = pendingQueries.oldestQuerySentAt.map { $0 + resendTimeout }
         return min(
-            min(resendDueAt(pendingWrites.lowestUnansweredNumber), resendDueAt(sendPass.sendWindowStartSequence)),
+            min(resendDueAt(pendingWrites.lowestUnansweredNumber), resendDueAt(currentSendPass.sendWindowStartSequence)),
             query ?? .distantFuture)
     }
 
     /// Returns when the write with this sequence number has gone unanswered for long enough to be resent. A large write gets more time,
     /// since sending a second copy would only slow the first one down.
     private func resendDueAt(_ number: UInt64) -> Instant {
-        guard let write = pendingWrites[number], write.possiblyAppliedSendCount > 0, number < sendPass.nextSequenceToSend else {
+        guard let write = pendingWrites[number], write.possiblyAppliedSendCount > 0, number < currentSendPass.nextSequenceToSend else {
             return .distantFuture
         }
         return write.lastSentAt + resendTimeout
@@ -570,7 +577,7 @@ final class ShardClient {
     }
 
     private func resendOverdueCommands(at now: Instant) {
-        let sent = pendingWrites.unansweredNumbers.prefix { [end = sendPass.nextSequenceToSend] in $0 < end }
+        let sent = pendingWrites.unansweredNumbers.prefix { [end = currentSendPass.nextSequenceToSend] in $0 < end }
             .compactMap { pendingWrites[$0] }
         func byteCount(of writes: [PendingWrite]) -> Int { writes.reduce(0) { $0 + $1.encodedByteCount } }
         let onTheirWay = hasLeaderStreamClosed || leader == localNode ? [] : sent.filter { !$0.isQueuedAtLeader }
@@ -606,7 +613,7 @@ final class ShardClient {
     func failUnansweredCommands() {
         let writes = pendingWrites.unansweredNumbers.compactMap { pendingWrites.remove($0)?.completion } + deferredWrites.removeAll()
         for completion in writes { completion(.failed(clientErrors.indeterminate)) }
-        pendingQueries.failAll(with: ShardClientErrors.nodeStopped)
+        pendingQueries.failAll(with: ShardClientErrors.nodeStoppedError)
     }
 
     private func failTimedOutCommands(_ now: Instant) {

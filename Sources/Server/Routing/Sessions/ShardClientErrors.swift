@@ -2,15 +2,15 @@ import DecreeReplica
 
 /// The errors that a `ShardClient` itself returns for a command, when the shard has refused it or has not answered.
 struct ShardClientErrors {
-    static let nodeStopped = ServiceFailure.unavailable("this node has stopped: nothing happened")
+    static let nodeStoppedError = ServiceFailure.unavailable("this node has stopped: nothing happened")
 
     let shardName: String
     /// The error when too many commands are waiting. It is built only once, because an overloaded shard returns it for every command.
-    let queueFull: ServiceFailure
+    let queueFullError: ServiceFailure
 
     init(shardName: String) {
         self.shardName = shardName
-        queueFull = .busy("shard \(shardName) has as many commands waiting as may be; try again")
+        queueFullError = .busy("shard \(shardName) has as many commands waiting as may be; try again")
     }
 
     var indeterminate: ServiceFailure {

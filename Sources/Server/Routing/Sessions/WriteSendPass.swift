@@ -16,7 +16,7 @@ struct WriteSendPass {
     var skipResendBelowSequence: UInt64
     /// Non-nil if this pass resends only the writes of `connections`. It then skips the other connections' writes below the sequence number
     /// `sentBelow`, which were already sent.
-    private var partialResend: (connections: Set<ConnectionID>, sentBelow: UInt64)?
+    private var partialResendScope: (connections: Set<ConnectionID>, sentBelow: UInt64)?
     /// The sequence number at which the send window begins. Earlier writes do not count as in flight, because they are answered or the
     /// leader has reported them as queued.
     private(set) var sendWindowStartSequence: UInt64
@@ -35,15 +35,15 @@ struct WriteSendPass {
     /// Returns the next pass, which resends only the writes of `connections`.
     func makePartialResendPass(from first: UInt64, for connections: Set<ConnectionID>) -> WriteSendPass {
         var next = WriteSendPass(from: first)
-        next.partialResend = (connections, nextSequenceToSend)
+        next.partialResendScope = (connections, nextSequenceToSend)
         return next
     }
 
     /// Whether this pass leaves the write out, because an earlier pass has already sent it to the leader.
-    func shouldSkip(_ write: PendingWrite, at number: UInt64) -> Bool {
+    func shouldSkipResend(_ write: PendingWrite, at number: UInt64) -> Bool {
         guard write.possiblyAppliedSendCount > 0 else { return false }
         return number < skipResendBelowSequence
-            || partialResend.map { number < $0.sentBelow && !$0.connections.contains(write.connection) } == true
+            || partialResendScope.map { number < $0.sentBelow && !$0.connections.contains(write.connection) } == true
     }
 
     mutating func advanceSendWindowStart(in writes: PendingRequestRing<PendingWrite>) {
@@ -74,7 +74,7 @@ struct WriteSendPass {
         let message = lastSentSequence
         // Do not make a skipped write the predecessor of the next message. The leader may have applied that write meanwhile, and would then
         // refuse the message.
-        if partialResend == nil || !shouldSkip(write, at: number) { lastSentSequence = number }
+        if partialResendScope == nil || !shouldSkipResend(write, at: number) { lastSentSequence = number }
         guard write.completion != nil else { return (message, 0) }
         if case .twoPhase = write.mutation {
             write.predecessorSequence = 0

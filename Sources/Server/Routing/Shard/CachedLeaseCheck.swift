@@ -9,11 +9,11 @@ package struct CachedLeaseCheck {
     /// The shard whose lease was checked, as an index into the cluster's list of shards.
     package let shardOrdinal: Int
     /// The local replica's data, which may be read under the lease. Nil if this node has no valid lease.
-    package let readableTable: LeasedTable?
+    package let leasedLocalTable: LeasedTable?
 
-    package init(routerExecutorIndex: Int, shardOrdinal: Int, readableTable: LeasedTable?) {
+    package init(routerExecutorIndex: Int, shardOrdinal: Int, leasedLocalTable: LeasedTable?) {
         self.routerExecutorIndex = routerExecutorIndex
         self.shardOrdinal = shardOrdinal
-        self.readableTable = readableTable
+        self.leasedLocalTable = leasedLocalTable
     }
 }

@@ -9,7 +9,7 @@ struct KeyChangeSubscription {
     /// After this time without a message, the subscription moves to another node.
     private static let publisherTimeout = TimeSpan.milliseconds(3000)
 
-    enum Update: Hashable {
+    enum ChangeReport: Hashable {
         case none
         case changes(KeyChanges)
         /// A message was missed, so any key may have changed.
@@ -63,7 +63,7 @@ struct KeyChangeSubscription {
 
     /// Handles a message from the publishing node, and returns the changes to report to Redis clients. `changes` is nil if any key may have
     /// changed. `number` counts the publisher's non-empty messages, so a gap in it reveals a lost message.
-    mutating func handlePublisherMessage(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> Update {
+    mutating func handlePublisherMessage(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> ChangeReport {
         guard isEnabled, node == self.publisherNode else { return .none }
         clientCacheFlushDeadline?.postpone(knownFreshAt: now)
         // A message with nil `changes` does not reset the timeout. A publisher whose replica is out of date sends only such messages, and

@@ -24,7 +24,7 @@ package final class ShardAccess {
     /// keyspace events up to this slot, since they have been reported already.
     private var appliedSlotAtReplicaClose: Slot?
     private let shardClients: ShardClients
-    private var timer = WakeTimer()
+    private var wakeTimer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
     /// Whether this node has the shard's only replica, and can't open it because it is damaged. Commands then fail immediately.
@@ -122,7 +122,7 @@ package final class ShardAccess {
     }
 
     package func handleTimerFired() {
-        timer.recordFired()
+        wakeTimer.recordFired()
         if localReplicaServer == nil { shardClients.tick() }
         endEventLoopIteration()
     }
@@ -130,7 +130,7 @@ package final class ShardAccess {
     package func endEventLoopIteration() {
         guard localReplicaServer == nil else { return }
         shardClients.flushBatchedWrites()
-        timer.arm(at: shardClients.nextTickAt, timing)
+        wakeTimer.arm(at: shardClients.nextTickAt, timing)
     }
 
     package var queueLengths: ShardQueueLengths { localReplicaServer?.queueLengths ?? ShardQueueLengths(of: shardClients) }

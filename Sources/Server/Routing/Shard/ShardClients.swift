@@ -16,7 +16,7 @@ package final class ShardClients: ClientPort {
     /// on pending commands of `mainClient`. Nil until first used.
     private var procedureClient: ShardClient?
     /// The client for the lock and prepare requests of two-phase commits, which can block at the leader. Nil until first used.
-    private var lockClient: ShardClient?
+    private var lockAndPrepareClient: ShardClient?
     /// The client for commands that unblock other commands, and so must never queue behind them: commits, aborts, cancellations and the
     /// steps of a shard split. Nil until first used.
     private var commitAndCancelClient: ShardClient?
@@ -59,7 +59,7 @@ package final class ShardClients: ClientPort {
     }
 
     func dispatchWithoutLevelCheck(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        if case .mutation(.write(let write)) = command, connection.isRealClientConnection, SharedWrites.admits(write) {
+        if case .mutation(.write(let write)) = command, connection.isRealClientConnection, SharedWrites.canInclude(write) {
             return writeGatherer.add(write, of: connection, completion: completion)
         }
         flushBatchedWrites()
@@ -74,7 +74,7 @@ package final class ShardClients: ClientPort {
     package func flushBatchedWrites() { writeGatherer.flush() }
 
     func failUnansweredCommands() {
-        featureLevelGate.failHeldCommands(with: ShardClientErrors.nodeStopped)
+        featureLevelGate.failHeldCommands(with: ShardClientErrors.nodeStoppedError)
         flushBatchedWrites()
         for client in [mainClient] + secondaryClients { client.failUnansweredCommands() }
     }
@@ -82,7 +82,7 @@ package final class ShardClients: ClientPort {
     private func client(for mutation: Mutation) -> ShardClient {
         switch mutation {
         case .procedure(let procedure) where procedure.position != .amongCommands: return existingOrNewClient(&procedureClient)
-        case .twoPhase(let step) where step.takesLocks: return existingOrNewClient(&lockClient)
+        case .twoPhase(let step) where step.takesLocks: return existingOrNewClient(&lockAndPrepareClient)
         case .twoPhase, .cancel, .transfer:
             let control = existingOrNewClient(&commitAndCancelClient)
             // A `transfer` is a step of a split or a merge, after which this `ShardClient` may never be used again. So let its idle session
@@ -122,7 +122,7 @@ package final class ShardClients: ClientPort {
     }
 
     package func learnLeaderFromStatus(_ status: GroupStatus?) {
-        mainClient.pendingQueries.localReplicaHasReadLease = status?.readBallot != nil && status?.leads == nil
+        mainClient.pendingQueries.localReplicaHasReadLease = status?.ballotForReads != nil && status?.leads == nil
         updateLeader(status?.leader, isNotMember: status?.isMember != true)
     }
 

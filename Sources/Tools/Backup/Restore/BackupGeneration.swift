@@ -34,7 +34,7 @@ package struct BackupGeneration: Sendable {
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
             // Don't read a generation that can't contain the point. That takes time, and the running backup may delete it meanwhile.
-            guard manifest.mayReach(point) else {
+            guard manifest.mayContain(point) else {
                 all.insert(BackupGeneration(manifest, in: directory), at: 0)
                 continue
             }
@@ -62,7 +62,7 @@ package struct BackupGeneration: Sendable {
         guard let newest = all.max(by: { $0.manifest.until < $1.manifest.until }) else {
             throw ExitFailure.inputOutput("\(notes[0]); if this is a copy, copy the follower's directory again")
         }
-        var found = point == .end ? newest : try choose(point, among: all, in: path)
+        var found = point == .end ? newest : try chooseGeneration(point, among: all, in: path)
         for (former, next) in zip(listed.prefix { $0.directory != found.directory }, listed.dropFirst()) where point == .end {
             let overlaps = former.manifest.since...former.manifest.until ~= next.manifest.since
             guard !overlaps, !next.manifest.continues(former.manifest) else { continue }
@@ -75,8 +75,8 @@ package struct BackupGeneration: Sendable {
         return found
     }
 
-    private static func choose(_ point: RestorePoint, among all: [BackupGeneration], in path: String) throws -> BackupGeneration {
-        let reaching = try all.filter { try $0.reaches(point) }
+    private static func chooseGeneration(_ point: RestorePoint, among all: [BackupGeneration], in path: String) throws -> BackupGeneration {
+        let reaching = try all.filter { try $0.coversPoint(point) }
         let flushing = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
         if case let candidates = flushing.isEmpty ? reaching : flushing, var newest = candidates.last {
             // A restored cluster reuses slot numbers, so two generations may have different entries at the named slot.
@@ -103,7 +103,7 @@ package struct BackupGeneration: Sendable {
         throw ExitFailure.configuration("\(path) does not reach \(TimeText.of(time)), only \(times)")
     }
 
-    private func reaches(_ point: RestorePoint) throws -> Bool {
+    private func coversPoint(_ point: RestorePoint) throws -> Bool {
         switch point {
         case .end: return true
         case .until(let time): return manifest.since...manifest.until ~= time
@@ -133,7 +133,7 @@ package struct BackupGeneration: Sendable {
         try manifest.shards.map { (shard) throws(StorageError) in
             let table = BackupTable(path: path(shard.name), environment: environment)
             try copySnapshot(of: shard, to: table, environment)
-            return try loggedShard(shard, table, environment)
+            return try tableWithLog(shard, table, environment)
         }
     }
 
@@ -163,11 +163,11 @@ package struct BackupGeneration: Sendable {
                 found.losses[shard.name] = try TableSalvage.run(from: source, to: table.path, as: owner, slot: .exactly(Slot(shard.slot)))
                     .losses
             }
-            return try loggedShard(shard, table, .onRealFileSystem())
+            return try tableWithLog(shard, table, .onRealFileSystem())
         }
     }
 
-    private func loggedShard(_ shard: GenerationManifest.Shard, _ table: BackupTable, _ environment: StorageEnvironment)
+    private func tableWithLog(_ shard: GenerationManifest.Shard, _ table: BackupTable, _ environment: StorageEnvironment)
         throws(StorageError)
         -> TableWithLog
     {

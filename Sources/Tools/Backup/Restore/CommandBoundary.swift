@@ -24,7 +24,7 @@ struct CommandBoundary {
 
     private let name: CommandName
     /// Whether one clock made all timestamps. Logs don't record whose clock was used, so this is true only in a single-node cluster.
-    private let hasOneClock: Bool
+    private let shardsShareClock: Bool
     private let namedShard: TableWithLog
     private let entry: Entry
     private let time: UInt64
@@ -47,7 +47,7 @@ struct CommandBoundary {
     private var isFlush: Bool { command?.mutation.isOrPreparesFlush == true }
     private var isInPipeline: Bool { if case .shared? = command?.mutation { true } else { false } }
 
-    init(before name: CommandName, in shards: [TableWithLog], hasOneClock: Bool) throws {
+    init(before name: CommandName, in shards: [TableWithLog], shardsShareClock: Bool) throws {
         guard let namedShard = shards.first(where: { name.isInShard($0.name, shardCount: shards.count) }) else {
             throw ExitFailure.usage(
                 "--before takes SHARD:SLOT, with a shard such as \(shards.first?.name ?? "shard1"), as the node's log says it")
@@ -57,7 +57,7 @@ struct CommandBoundary {
                 "\(namedShard.name) reaches only the slots behind \(namedShard.start), up to \(namedShard.log.lastSlot)")
         }
         self.name = name
-        self.hasOneClock = hasOneClock
+        self.shardsShareClock = shardsShareClock
         self.namedShard = namedShard
         self.entry = entry
         command = entry.command
@@ -125,7 +125,7 @@ struct CommandBoundary {
                 else { continue }
                 let doubtful: [LoggedCommand] = other.mutation.loggedCommands.filter {
                     guard !$0.writes.isEmpty else { return false }
-                    guard hasOneClock else { return true }
+                    guard shardsShareClock else { return true }
                     guard $0.commandNames.first == kind else { return distance <= Self.pipelineSpreadMilliseconds }
                     if otherTime == time { end = min(end, row.slot.previous) }
                     // If the user named an entry's first command, later commands with the same name count as the same mistake. They are
@@ -136,7 +136,7 @@ struct CommandBoundary {
                 let otherName = CommandName(shard: shard.name, row.slot, position: first.position)
                 recordDoubt(
                     in: shard.name, keys: doubtful.contains { $0.writes.contains(where: \.isFlush) } ? [] : doubtful.flatMap(\.writtenKeys),
-                    "the \(first.commandNames.first ?? "write") at \(otherName) \(hasOneClock ? "may be of the same pipeline" : "is within a second of it"), and no log has the order of the two"
+                    "the \(first.commandNames.first ?? "write") at \(otherName) \(shardsShareClock ? "may be of the same pipeline" : "is within a second of it"), and no log has the order of the two"
                 )
             }
         }
@@ -150,7 +150,7 @@ struct CommandBoundary {
         switch command.mutation {
         case .shared(let shared): mutation = .shared(SharedWrites(Array(shared.writes.prefix(position))))
         case .transaction(let batch):
-            mutation = .transaction(batch.keeping(batch.commands.indices.filter { batch.positions[$0] < position }))
+            mutation = .transaction(batch.withOnlyCommands(batch.commands.indices.filter { batch.positions[$0] < position }))
         default: return nil
         }
         let shorter = SessionCommand(

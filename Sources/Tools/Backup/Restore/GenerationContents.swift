@@ -18,7 +18,7 @@ package struct GenerationContents {
         for shard in listed.shards where shard.slot > 0 {
             _ = try environment.fileSystem.byteCount(of: GenerationManifest.tablePath(of: shard.name, in: directory))
         }
-        incompleteReason = salvages ? nil : listed.missingSnapshot(in: directory, environment.fileSystem)
+        incompleteReason = salvages ? nil : listed.missingSnapshotMessage(in: directory, environment.fileSystem)
         guard incompleteReason == nil else { return }
         var held = listed
         for (index, shard) in listed.shards.enumerated() {

@@ -10,25 +10,25 @@ import DecreeStorage
 /// A step may appear in the log several times, and only applying the log tells which entry took effect. So a step's first entry is taken to
 /// depend on the last entry of the step before it.
 struct KeyMoveLog {
-    private typealias Attempts = [UInt64: ClosedRange<UInt64>]
+    private typealias SlotsByAttempt = [UInt64: ClosedRange<UInt64>]
 
     /// The shard's key transfers before the log's first entry.
     private let initialTransfers: KeyTransfers
-    private var handOvers: [KeyTransfer.Link: Attempts] = [:]
-    private var opens: [KeyTransfer.Link: Attempts] = [:]
+    private var handOverSlots: [KeyTransfer.Link: SlotsByAttempt] = [:]
+    private var openSlots: [KeyTransfer.Link: SlotsByAttempt] = [:]
     /// For each attempt to move keys, the `sourceSlotCount` in its first `open` entry. That is the slot of the source shard's handover,
     /// plus the source's own `sourceSlotCount` at that slot.
-    private var slotsBeforeOfOpens: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
+    private var sourceSlotCountsInOpens: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
     /// For each attempt to move keys, the highest `sourceSlotCount` that a handover in this log may have sent to the receiving shard.
-    private var slotsBeforeOfHandOvers: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
+    private var sourceSlotCountsSent: [KeyTransfer.Link: [UInt64: UInt64]] = [:]
     /// An upper bound on this shard's `sourceSlotCount` after the entries scanned so far. Refused entries are counted too.
-    private var ownSlotsBeforeMax: UInt64
+    private var ownSourceSlotCountMax: UInt64
     /// For each transfer, the slot that first deletes the moved rows, and the newest attempt that had been handed over by then.
-    private var removals: [KeyTransfer.Link: (slot: UInt64, attempt: UInt64)] = [:]
+    private var firstRowDeletions: [KeyTransfer.Link: (slot: UInt64, attempt: UInt64)] = [:]
 
     init(_ log: BackupLog, before: KeyTransfers) throws(StorageError) {
         self.initialTransfers = before
-        ownSlotsBeforeMax = before.sourceSlotCount
+        ownSourceSlotCountMax = before.sourceSlotCount
         try log.forEachEntryBatch(through: log.lastSlot) { entries in
             for row in entries {
                 guard case .command(let bytes) = row.entry.content, SessionCommand.isTransfer(bytes),
@@ -43,14 +43,14 @@ struct KeyMoveLog {
         let link = command.link
         switch command.step {
         case .handOver(_, let attempt):
-            handOvers[link, default: [:]][attempt] = (handOvers[link]?[attempt]?.lowerBound ?? slot)...slot
-            slotsBeforeOfHandOvers[link, default: [:]][attempt] = slot &+ ownSlotsBeforeMax
+            handOverSlots[link, default: [:]][attempt] = (handOverSlots[link]?[attempt]?.lowerBound ?? slot)...slot
+            sourceSlotCountsSent[link, default: [:]][attempt] = slot &+ ownSourceSlotCountMax
         case .open(let attempt, _, let sourceSlotCount, _):
-            opens[link, default: [:]][attempt] = (opens[link]?[attempt]?.lowerBound ?? slot)...slot
-            slotsBeforeOfOpens[link, default: [:]][attempt] = slotsBeforeOfOpens[link]?[attempt] ?? sourceSlotCount
-            ownSlotsBeforeMax = max(ownSlotsBeforeMax, sourceSlotCount)
-        case .restoreRanges(let transfers): ownSlotsBeforeMax = max(ownSlotsBeforeMax, transfers.sourceSlotCount)
-        case .remove: removals[link] = removals[link] ?? (slot, handOvers[link]?.keys.max() ?? 0)
+            openSlots[link, default: [:]][attempt] = (openSlots[link]?[attempt]?.lowerBound ?? slot)...slot
+            sourceSlotCountsInOpens[link, default: [:]][attempt] = sourceSlotCountsInOpens[link]?[attempt] ?? sourceSlotCount
+            ownSourceSlotCountMax = max(ownSourceSlotCountMax, sourceSlotCount)
+        case .restoreRanges(let transfers): ownSourceSlotCountMax = max(ownSourceSlotCountMax, transfers.sourceSlotCount)
+        case .remove: firstRowDeletions[link] = firstRowDeletions[link] ?? (slot, handOverSlots[link]?.keys.max() ?? 0)
         default: break
         }
     }
@@ -58,18 +58,18 @@ struct KeyMoveLog {
     /// Returns the slot of the attempt's last handover entry. Nil if this log ends before the handover that sent `sourceSlotCount` to the
     /// receiving shard. Such a log may still have earlier handovers, which were refused because keys were locked.
     private func lastHandOver(_ link: KeyTransfer.Link, attempt: UInt64, reaching sourceSlotCount: UInt64) -> UInt64? {
-        slotsBeforeOfHandOvers[link]?[attempt] ?? 0 >= sourceSlotCount ? handOvers[link]?[attempt]?.upperBound : nil
+        sourceSlotCountsSent[link]?[attempt] ?? 0 >= sourceSlotCount ? handOverSlots[link]?[attempt]?.upperBound : nil
     }
 
     /// Whether the shard has handed over all its keys in a merge.
     var hasMerged: Bool {
         initialTransfers.merge?.stage ?? .copying >= .handedOver
-            || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
+            || firstRowDeletions.keys.contains { if case .mergeInto = $0 { true } else { false } }
     }
 
     /// Whether the shard has begun, by `slot`, to serve the keys that it receives over `link`. Only the last attempt can have succeeded.
-    func hasOpened(_ link: KeyTransfer.Link, by slot: UInt64) -> Bool {
-        initialTransfers[link]?.hasArrived == true || opens[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
+    func servesReceivedKeys(_ link: KeyTransfer.Link, by slot: UInt64) -> Bool {
+        initialTransfers[link]?.hasArrived == true || openSlots[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
     }
 
     /// Returns the dependencies between the split and merge steps in `logs`. Shards without a log are ignored. With `sourcesMayLag`, so is
@@ -95,19 +95,19 @@ struct KeyMoveLog {
     ) -> [MoveDependency] {
         guard let giving = logs[source.name], let taking = logs[receiver.name] else { return [] }
         let given = giving.initialTransfers[source.link]
-        let opens = taking.opens[receiver.link] ?? [:]
-        var steps: [MoveDependency] = opens.compactMap { attempt, slots in
+        let openSlots = taking.openSlots[receiver.link] ?? [:]
+        var steps: [MoveDependency] = openSlots.compactMap { attempt, slots in
             guard given?.stage ?? .copying < .handedOver, given?.attempt ?? 0 <= attempt,
                 given?.attempt != attempt || given?.hasLeft != true
             else { return nil }
-            let sourceSlotCount = taking.slotsBeforeOfOpens[receiver.link]?[attempt] ?? 0
+            let sourceSlotCount = taking.sourceSlotCountsInOpens[receiver.link]?[attempt] ?? 0
             let handOver = giving.lastHandOver(source.link, attempt: attempt, reaching: sourceSlotCount) ?? .max
             guard handOver != .max || !sourceMayLag else { return nil }
             return MoveDependency(
                 own: PreparedSlot(shard: receiver.name, slot: slots.lowerBound), needs: PreparedSlot(shard: source.name, slot: handOver))
         }
-        if let removal = giving.removals[source.link], taking.initialTransfers[receiver.link]?.hasArrived != true {
-            let open = opens.filter { $0.key >= removal.attempt }.values.map(\.upperBound).max() ?? .max
+        if let removal = giving.firstRowDeletions[source.link], taking.initialTransfers[receiver.link]?.hasArrived != true {
+            let open = openSlots.filter { $0.key >= removal.attempt }.values.map(\.upperBound).max() ?? .max
             steps.append(
                 MoveDependency(
                     own: PreparedSlot(shard: source.name, slot: removal.slot), needs: PreparedSlot(shard: receiver.name, slot: open)))

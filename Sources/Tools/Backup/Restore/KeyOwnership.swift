@@ -40,7 +40,7 @@ package struct KeyOwnership {
                 if holds, isReceived { laggingShards.insert(shard.name) }
                 if isHeld { ranges[shard.name] = held.flatMap { $0.subtracting(keys) } }
                 // A table that does not know its range yet claims all keys.
-                if own.incoming != nil {
+                if own.initialTransfer != nil {
                     isReceived = isReceived || own.hasReceived(keys)
                     isHeld = isHeld || holds
                 }
@@ -56,7 +56,7 @@ package struct KeyOwnership {
     /// Throws if two tables own the same keys. Unless `allowsGaps`, also throws if moved keys are in no table. A table that has not
     /// recorded its key range yet is taken to own only its initial range in the cluster file.
     package func check(against cluster: ClusterDescription, allowsGaps: Bool) throws(ExitFailure) {
-        let known: [KeyBounds] = ranges.filter { transfers[$0.key]?.incoming != nil }.values.joined().sorted {
+        let known: [KeyBounds] = ranges.filter { transfers[$0.key]?.initialTransfer != nil }.values.joined().sorted {
             $0.lower.lexicographicallyPrecedes($1.lower)
         }
         for (former, latter) in zip(known, known.dropFirst()) where former.contains(latter.lower) {
@@ -64,7 +64,7 @@ package struct KeyOwnership {
                 "two tables have the keys from \(KeyText.quoted(latter.lower)) on, which were moving then: name another instant")
         }
         for origin in cluster.shards + cluster.removedShards where origin.source == nil && !allowsGaps {
-            let first = KeyBounds(cluster.history.firstRange(of: origin))
+            let first = KeyBounds(cluster.history.initialRange(of: origin))
             let missing: [KeyBounds] = (known + (ranges[origin.name] ?? [])).reduce([first]) { rest, range in
                 rest.flatMap { $0.subtracting(range) }
             }

@@ -30,7 +30,7 @@ struct RestoreCut {
         }
         var found = try cut()
         // Repeat, since adding a shard may move the cut back to a time before another shard received its keys.
-        while let needed = found.lastNeededShard(of: spare) {
+        while let needed = found.nextShardToAdd(of: spare) {
             invariant(spare.contains { $0.id == needed }, "each further cut uses one more shard")
             spare.removeAll { $0.id == needed }
             found = try cut()
@@ -50,13 +50,14 @@ struct RestoreCut {
         var limits = shards.map(\.log.lastSlot)
         if case .until(let time) = point { limits = try shards.map { try $0.end(at: time) } }
         boundary =
-            if case .before(let name) = point { try CommandBoundary(before: name, in: shards, hasOneClock: cluster.nodes.count == 1) } else
-            { nil }
+            if case .before(let name) = point {
+                try CommandBoundary(before: name, in: shards, shardsShareClock: cluster.nodes.count == 1)
+            } else { nil }
         let moves = KeyMoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag)
         var limited: [RollForward.Shard] = zip(shards, boundary?.ends ?? limits).map {
             RollForward.Shard(name: $0.name, table: $0.table, log: $0.log, start: $0.start, end: $1)
         }
-        if let boundary { limited = try RollForward.extending(limited, toKeep: boundary, moves: moves) }
+        if let boundary { limited = try RollForward.extendingEnds(limited, toKeep: boundary, moves: moves) }
         ends = Dictionary(limited.map { ($0.name, $0.end) }) { $1 }
         rollForward = try RollForward(limited, moves: moves)
         for shard in limited {
@@ -74,7 +75,7 @@ struct RestoreCut {
 
     /// Returns the unused shard to add next: one whose keys no table in use has. The keys' latest owner is preferred, since it may also
     /// have the keys of earlier owners.
-    private func lastNeededShard(of spare: [ShardDescription]) -> ShardID? {
+    private func nextShardToAdd(of spare: [ShardDescription]) -> ShardID? {
         let needed = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
         let earlier = Set<ShardID>(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
         return needed.last { !earlier.contains($0) }
@@ -85,9 +86,9 @@ struct RestoreCut {
         cluster.history.stretches.filter { $0.holders.contains(shard.id) }.allSatisfy { stretch in
             let way = stretch.holders.drop { $0 != shard.id }.compactMap { cluster.history[$0] }
             return zip(way, way.dropFirst()).contains { former, next in
-                let isSplit = cluster.history.firstRange(of: next).contains(stretch.keys.lower)
+                let isSplit = cluster.history.initialRange(of: next).contains(stretch.keys.lower)
                 let link: KeyTransfer.Link = isSplit ? .first : .mergeFrom(former.id.rawValue)
-                return logs[next.name]?.hasOpened(link, by: rollForward.cut.slots[next.name] ?? 0) == true
+                return logs[next.name]?.servesReceivedKeys(link, by: rollForward.cut.slots[next.name] ?? 0) == true
             }
         }
     }

@@ -9,7 +9,7 @@ import Foundation
 
 /// Checks that a backup is complete, before a node's directory is created from it. The backup must have the cluster file's shards.
 package struct RestorePlan: Hashable, Sendable {
-    package struct Item: Hashable, Sendable {
+    package struct ShardFile: Hashable, Sendable {
         package let shard: ShardDescription
         package let path: String
         package let slot: Slot
@@ -18,7 +18,7 @@ package struct RestorePlan: Hashable, Sendable {
     }
 
     /// The shards with a replica on this node, in the cluster's order.
-    package let items: [Item]
+    package let items: [ShardFile]
     /// Warnings for the operator, which do not prevent the restore.
     package let notes: [String]
 
@@ -66,7 +66,7 @@ package struct RestorePlan: Hashable, Sendable {
             notes += manifest.warning.map { [$0] } ?? []
             items = cluster.shards.filter { $0.nodes?.contains(node) ?? true }.flatMap { shard in
                 manifest.shards.filter { $0.name == shard.name }.map {
-                    Item(shard: shard, path: "\(path)/\($0.file)", slot: Slot($0.slot), manifestEntry: $0)
+                    ShardFile(shard: shard, path: "\(path)/\($0.file)", slot: Slot($0.slot), manifestEntry: $0)
                 }
             }
         }
@@ -88,7 +88,7 @@ package struct RestorePlan: Hashable, Sendable {
     }
 
     private static func items(of file: StoredTable, at path: String, _ cluster: ClusterDescription, _ node: NodeID) throws(ExitFailure)
-        -> [Item]
+        -> [ShardFile]
     {
         let shard = cluster.shards[0]
         if let key = try mapToExitFailure({ try file.lowestAndHighestKey() }).first(where: { !shard.keys.contains($0) }) {
@@ -96,7 +96,7 @@ package struct RestorePlan: Hashable, Sendable {
                 "the backup has the key \(KeyText.quoted(key)), and shard '\(shard.name)' has the keys '\(shard.keys.text)' in the cluster "
                     + "file: give it the keys that it had")
         }
-        return shard.nodes?.contains(node) ?? true ? [Item(shard: shard, path: path, slot: file.appliedUpTo, manifestEntry: nil)] : []
+        return shard.nodes?.contains(node) ?? true ? [ShardFile(shard: shard, path: path, slot: file.appliedUpTo, manifestEntry: nil)] : []
     }
 
     /// Verifies the files, which reads all of them in full.

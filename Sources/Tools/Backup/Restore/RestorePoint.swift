@@ -63,7 +63,7 @@ package enum RestorePoint: Hashable, Sendable {
     case before(CommandName)
 
     /// Whether the entry after `end` in the shard's log is the entry that `--before` names, or this shard's share of the named flush.
-    func namesEntry(after end: Slot?, in shard: TableWithLog) throws(StorageError) -> Bool {
+    func isNextEntry(after end: Slot?, in shard: TableWithLog) throws(StorageError) -> Bool {
         guard case .before(let name) = self, let end, let entry = try shard.log.entry(at: end.next) else { return false }
         return name.shard == nil || name.shard == shard.name || entry.flush != nil
     }
@@ -85,7 +85,7 @@ package enum RestorePoint: Hashable, Sendable {
             let shard = shards.first(where: { name.isInShard($0.name, shardCount: shards.count) }),
             let all = try shard.log.entry(at: name.slot)?.command?.mutation.loggedCommands, all.count > 1
         else { return nil }
-        let quoting = Quoting(KeyText.quoted)
+        let quoting = KeyQuoter(KeyText.quoted)
         let texts = all.prefix(SharedWrites.countMax).flatMap(\.writes).map { $0.operation.text(quoting) }.joined(separator: "; ")
         return "slot \(name.slot) holds \(all.count) commands of one pipeline, and --before leaves out all of them: \(texts)"
     }

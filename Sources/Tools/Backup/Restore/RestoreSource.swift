@@ -23,9 +23,9 @@ package struct RestoreSource {
     /// Whether to read as much as possible from damaged files.
     let salvages: Bool
     /// The keys for which the source should have all writes up to the restore point. Nil if missing writes only cause a warning.
-    private let wantedKeys: KeyFilter?
+    private let keysNeedingAllWrites: KeyFilter?
     /// The keys whose logs must reach the restore point. If they do not, the restore writes nothing.
-    private var requiredKeys: KeyFilter? { salvages ? nil : wantedKeys }
+    private var requiredKeys: KeyFilter? { salvages ? nil : keysNeedingAllWrites }
 
     /// A flush within this time before the restore point causes a warning, since the operator probably meant to exclude it.
     private static let flushWarningMilliseconds: UInt64 = 60_000
@@ -34,7 +34,7 @@ package struct RestoreSource {
         throws(ExitFailure)
     {
         self.salvages = salvages
-        wantedKeys = requiredKeys
+        keysNeedingAllWrites = requiredKeys
         self.point = point
         let all = try paths.map { (path) throws(ExitFailure) in try DataPath(path) }
         for case (let path, .replica(let folder)) in zip(paths, all) {
@@ -276,14 +276,14 @@ package struct RestoreSource {
                 + "were then: \(advice), or accept that with --allow-missing-writes")
     }
 
-    /// Returns the shards that may lack writes to any of `wantedKeys`.
+    /// Returns the shards that may lack writes to any of `keysNeedingAllWrites`.
     private func shardsLackingWrites(_ rewind: Rewind, incomplete: Set<String>) -> [String] {
-        guard let wantedKeys else { return [] }
+        guard let keysNeedingAllWrites else { return [] }
         // A log that ends early also forces an earlier cut on the shards that share a transaction, a split or a merge with it.
         let heldBack = incomplete.isEmpty ? [] : rewind.heldBackShards
         return incomplete.union(heldBack).union(rewind.keys.laggingShards).sorted().filter { name in
             // When salvaging, ignore the key ranges: a damaged shard may have lost its record of them.
-            salvages || (rewind.keys.ranges[name] ?? [.all]).contains { wantedKeys.mayMatch(from: $0.lower, before: $0.upper) }
+            salvages || (rewind.keys.ranges[name] ?? [.all]).contains { keysNeedingAllWrites.mayMatch(from: $0.lower, before: $0.upper) }
         }
     }
 
@@ -293,7 +293,7 @@ package struct RestoreSource {
     private static func incompleteShards(ofBackup path: String) -> [String] { (try? BackupManifest.read(path))?.incomplete ?? [] }
 
     private func dataLossFailure(in shards: [String]) -> ExitFailure? {
-        guard wantedKeys != nil, !shards.isEmpty else { return nil }
+        guard keysNeedingAllWrites != nil, !shards.isEmpty else { return nil }
         return .incomplete(
             "the result is usable, but may lack keys or acknowledged writes of \(NameList.text(shards)); --allow-missing-writes accepts that"
         )
@@ -315,7 +315,7 @@ package struct RestoreSource {
     {
         var openEnds = rewind.ends
         // Assume that the entry that `--before` names was chosen, even if a killed node did not get to record that.
-        for shard in shards where try point.namesEntry(after: rewind.ends[shard.name], in: shard) { openEnds[shard.name] = nil }
+        for shard in shards where try point.isNextEntry(after: rewind.ends[shard.name], in: shard) { openEnds[shard.name] = nil }
         let minorities = try nodes.shardsWithoutMajority(upTo: openEnds)
         let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
         var incomplete = Set<String>(minorities + rewind.absentShards + nodes.salvagedShardNames + lost)

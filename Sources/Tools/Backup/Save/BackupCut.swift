@@ -26,24 +26,26 @@ package struct MoveDependency: Hashable, Sendable {
 /// from another shard (docs/internals/backups.md).
 package struct BackupCut: Hashable, Sendable {
     /// Calls its argument with every commit in the snapshots and the logs. They may not fit in memory, so each pass reads them again.
-    package typealias Commits = ((LoggedCommit) -> Void) throws -> Void
+    package typealias CommitEnumerator = ((LoggedCommit) -> Void) throws -> Void
 
     package private(set) var slots: [String: UInt64]
     /// Whether the cut splits no transaction. False if a log ends too early, so that a commit in a snapshot lacks one of its prepares.
     package private(set) var hasWholeTransactions: Bool = true
 
     /// Finds the latest consistent cut within `ranges`. Each shard's range runs from its snapshot's slot to the end of its log.
-    package init(within ranges: [String: ClosedRange<UInt64>], moves: [MoveDependency] = [], _ forEachCommit: Commits) rethrows {
+    package init(within ranges: [String: ClosedRange<UInt64>], moves: [MoveDependency] = [], _ forEachCommit: CommitEnumerator) rethrows {
         slots = ranges.mapValues(\.upperBound)
         var former: [String: UInt64] = [:]
         // Repeat until stable: moving the cut back may drop the prepare of a commit that this pass already accepted.
         while slots != former {
             former = slots
             try forEachCommit { commit in
-                guard let range = ranges[commit.shard], commit.slot <= slots[commit.shard] ?? 0, !includes(commit.prepares) else { return }
+                guard let range = ranges[commit.shard], commit.slot <= slots[commit.shard] ?? 0, !containsAll(commit.prepares) else {
+                    return
+                }
                 if commit.slot > range.lowerBound { slots[commit.shard] = commit.slot - 1 } else { hasWholeTransactions = false }
             }
-            for step in moves where step.own.slot <= slots[step.own.shard] ?? 0 && !includes([step.needs]) {
+            for step in moves where step.own.slot <= slots[step.own.shard] ?? 0 && !containsAll([step.needs]) {
                 if step.own.slot > ranges[step.own.shard]?.lowerBound ?? 0 {
                     slots[step.own.shard] = step.own.slot - 1
                 } else {
@@ -55,7 +57,8 @@ package struct BackupCut: Hashable, Sendable {
 
     /// Returns the earliest cut that includes each shard's entries up to its slot in `slotsBeforeCommand`, and all transactions that it had
     /// prepared by that slot.
-    static func slotsNeeded(by slotsBeforeCommand: [String: UInt64], moves: [MoveDependency], _ forEachCommit: Commits) rethrows -> [String:
+    static func earliestCut(by slotsBeforeCommand: [String: UInt64], moves: [MoveDependency], _ forEachCommit: CommitEnumerator) rethrows
+        -> [String:
         UInt64]
     {
         var slots = slotsBeforeCommand
@@ -77,7 +80,7 @@ package struct BackupCut: Hashable, Sendable {
 
     /// Returns the prepared cross-shard transactions that the backup must commit. `parts` has each shard's open transactions at this cut.
     package func commits(
-        among parts: [String: [OpenTransaction]], _ forEachCommit: Commits
+        among parts: [String: [OpenTransaction]], _ forEachCommit: CommitEnumerator
     ) rethrows -> [TransactionID: [PreparedSlot]] {
         var prepared: [TransactionID: (participants: [String], slots: [String: UInt64])] = [:]
         for (shard, all) in parts {
@@ -95,12 +98,12 @@ package struct BackupCut: Hashable, Sendable {
         }
         // Search the commits too: a shard may have committed and forgotten the transaction, leaving it only in its snapshot or log.
         try forEachCommit { commit in
-            if prepared[commit.id] != nil, includes(commit.prepares) { commits[commit.id] = commit.prepares }
+            if prepared[commit.id] != nil, containsAll(commit.prepares) { commits[commit.id] = commit.prepares }
         }
         return commits
     }
 
     /// Whether all of `prepares` lie within the cut. Shards that the backup lacks are ignored: if a shard is added during a backup, a later
     /// check of the key ranges fails the backup anyway.
-    private func includes(_ prepares: [PreparedSlot]) -> Bool { prepares.allSatisfy { $0.slot <= slots[$0.shard] ?? .max } }
+    private func containsAll(_ prepares: [PreparedSlot]) -> Bool { prepares.allSatisfy { $0.slot <= slots[$0.shard] ?? .max } }
 }

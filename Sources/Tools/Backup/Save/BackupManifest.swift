@@ -96,7 +96,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
             hashes[file] = hexadecimal(try Self.sizeAndChecksum("\(directory)/\(file)").hash)
         }
         manifest.hashes = hashes
-        try OutputFile.write(ChecksummedJSON.adding(to: JSONText.of(manifest)) + "\n", to: "\(directory)/\(Self.name)")
+        try OutputFile.write(ChecksummedJSON.addingChecksum(to: JSONText.of(manifest)) + "\n", to: "\(directory)/\(Self.name)")
     }
 
     func checkHash(of file: String, in directory: String) throws(ExitFailure) {

@@ -9,7 +9,7 @@ import Foundation
 package struct BackupVerification {
     private let root: String
     /// Replaces `root` in the output, since a stream's files have temporary paths.
-    private let shownRoot: String
+    private let displayedRootPath: String
     private let environment: StorageEnvironment = .onRealFileSystem()
     private var problemCount: Int = 0
 
@@ -22,9 +22,9 @@ package struct BackupVerification {
         return count == 0
     }
 
-    private init(_ root: String, shownAs shownRoot: String) {
+    private init(_ root: String, shownAs displayedRootPath: String) {
         self.root = root
-        self.shownRoot = shownRoot
+        self.displayedRootPath = displayedRootPath
     }
 
     private static func isFile(_ path: String) -> Bool {
@@ -53,7 +53,7 @@ package struct BackupVerification {
     private mutating func checkPlainBackup(_ directory: String) throws -> String {
         let manifest: BackupManifest
         do { manifest = try BackupManifest.read(directory) } catch {
-            throw ExitFailure.inputOutput(error.description.replacing(root, with: shownRoot))
+            throw ExitFailure.inputOutput(error.description.replacing(root, with: displayedRootPath))
         }
         for shard in manifest.shards {
             let path = "\(directory)/\(shard.file)"
@@ -150,6 +150,6 @@ package struct BackupVerification {
     }
 
     private func printFinding(_ label: String, _ line: String) {
-        printNow(label.padding(toLength: 12, withPad: " ", startingAt: 0) + line.replacing(root, with: shownRoot))
+        printNow(label.padding(toLength: 12, withPad: " ", startingAt: 0) + line.replacing(root, with: displayedRootPath))
     }
 }

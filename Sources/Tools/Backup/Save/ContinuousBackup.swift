@@ -34,7 +34,7 @@ package final class ContinuousBackup {
     private var refusedSince: Int64?
 
     private static let backupNoticeMilliseconds: Int64 = 10_000
-    private static let retryMilliseconds: Int64 = 600_000
+    private static let rollOverRetryMilliseconds: Int64 = 600_000
     /// How long to keep retrying a refused login. The operator may change a password in the cluster before changing the password file.
     private static let refusalMillisecondsMax: Int64 = 60_000
     /// How long a `GenerationReadLock` may delay a deletion, so that a hung reader can't fill the disk.
@@ -72,7 +72,7 @@ package final class ContinuousBackup {
             try deleteOldGenerations()
             while true {
                 let next = source.milliseconds + 1_000 + 10 * Int64(current?.manifest.shards.count ?? 0)
-                try step()
+                try runStep()
                 usleep(1000 * UInt32(clamping: max(0, next - source.milliseconds)))
             }
         } catch let error as StorageError {
@@ -92,11 +92,11 @@ package final class ContinuousBackup {
         printNow("\(directory) reaches from \(TimeText.of(manifest.since)) to \(TimeText.of(manifest.until)), and goes on")
     }
 
-    private func step() throws {
+    private func runStep() throws {
         do {
             try runRound()
             if let current {
-                if needsSuccessor(current), source.milliseconds >= nextRollOverAttemptAt, progress == .current { try rollOver() }
+                if needsNewGeneration(current), source.milliseconds >= nextRollOverAttemptAt, progress == .current { try rollOver() }
             } else {
                 try beginGeneration()
             }
@@ -137,7 +137,7 @@ package final class ContinuousBackup {
 
     /// Whether to start a new generation. That is due once the log outgrows the snapshot, since queries about the past must replay the log.
     /// A generation of release 0.3.0 is replaced too, since it can't be copied safely while it grows.
-    private func needsSuccessor(_ generation: LogFollower) -> Bool {
+    private func needsNewGeneration(_ generation: LogFollower) -> Bool {
         let manifest = generation.manifest
         return manifest.round == nil || source.wallMilliseconds >= manifest.since + retentionMilliseconds
             || generation.logByteCount > max(Self.generationLogBytesMin, manifest.shards.reduce(0) { $0 + ($1.bytes ?? 0) })
@@ -166,8 +166,8 @@ package final class ContinuousBackup {
     }
 
     private func endGenerationIfDamaged() -> Bool {
-        guard let follower = current, let damage = follower.damage() else { return false }
-        printNow("\(follower.directory) can't be restored, and another generation begins: \(damage)")
+        guard let follower = current, let damageReason = follower.damageReason() else { return false }
+        printNow("\(follower.directory) can't be restored, and another generation begins: \(damageReason)")
         damagedGenerations.insert(follower.directory)
         current = nil
         return true
@@ -185,7 +185,7 @@ package final class ContinuousBackup {
             try deleteOldGenerations()
             guard let current else { throw error }
             printNow("\(current.directory) goes on, since no other generation can begin: \(error)")
-            nextRollOverAttemptAt = source.milliseconds + Self.retryMilliseconds
+            nextRollOverAttemptAt = source.milliseconds + Self.rollOverRetryMilliseconds
         }
     }
 
@@ -237,7 +237,7 @@ package final class ContinuousBackup {
             }
         }
         var download = UsersDownload(source, scratchPath: "\(directory)/\(ClusterDescription.mapName).part")
-        follower.completeManifest = { manifest, status in
+        follower.addClusterFileAndUsers = { manifest, status in
             manifest.clusterFile = text
             do { try download.catchUp(with: status) } catch let error as ExitFailure where error.isUnavailable {
                 return "goes on without the last changes of users: \(error)"
@@ -260,7 +260,8 @@ package final class ContinuousBackup {
             if let index = all.firstIndex(where: { $0.directory == path }) {
                 let own = all[index].manifest
                 let later = all[(index + 1)...].lazy.filter {
-                    !self.damagedGenerations.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
+                    !self.damagedGenerations.contains($0.directory)
+                        && $0.manifest.missingSnapshotMessage(in: $0.directory, fileSystem) == nil
                 }
                 // Require the two generations to overlap. During a gap, the nodes could have restarted from older files without leaving a
                 // trace in their logs.

@@ -14,10 +14,10 @@ package struct CopiedKeyTransfers {
             guard own.all.allSatisfy({ isConsistent(merge: $0, of: id) && isConsistent(withRemovedShard: $0) }) else { return false }
             let outgoing = transfers.values.compactMap { $0[.split(to: id.rawValue)] }
             let given = outgoing.contains { $0.stage > .copying }
-            guard let incoming = own.incoming, !incoming.isInitialRange else { return !given }
-            guard incoming.stage >= .handedOver else { return !given && outgoing.contains { $0.attempt >= incoming.attempt } }
+            guard let initialTransfer = own.initialTransfer, !initialTransfer.isInitialRange else { return !given }
+            guard initialTransfer.stage >= .handedOver else { return !given && outgoing.contains { $0.attempt >= initialTransfer.attempt } }
             // If no file shows the keys leaving, their source shard was removed. Then require only that no two files serve them.
-            return given || transfers.values.count { $0.serves(incoming.keys.lower) } <= 1
+            return given || transfers.values.count { $0.serves(initialTransfer.keys.lower) } <= 1
         }
     }
 
@@ -28,7 +28,7 @@ package struct CopiedKeyTransfers {
         case .first: return true
         case .split(let other), .mergeInto(let other), .mergeFrom(let other):
             guard transfers[ShardID(rawValue: other)] == nil, own.hasLeft || own.hasArrived else { return true }
-            return transfers.values.count { $0.incoming != nil && $0.serves(own.keys.lower) } == 1
+            return transfers.values.count { $0.initialTransfer != nil && $0.serves(own.keys.lower) } == 1
         }
     }
 

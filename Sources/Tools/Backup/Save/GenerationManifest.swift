@@ -60,7 +60,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
     }
 
     /// Whether the restore point may lie within this generation, judging by the manifest alone.
-    func mayReach(_ point: RestorePoint) -> Bool {
+    func mayContain(_ point: RestorePoint) -> Bool {
         switch point {
         case .end: true
         case .until(let time): since...until ~= time
@@ -89,7 +89,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
     }
 
     /// A message about the first snapshot that is missing or has the wrong size, or nil.
-    func missingSnapshot(in directory: String, _ fileSystem: any StorageFileSystem) -> String? {
+    func missingSnapshotMessage(in directory: String, _ fileSystem: any StorageFileSystem) -> String? {
         for shard in shards where shard.slot > 0 {
             let path = Self.tablePath(of: shard.name, in: directory)
             guard (try? fileSystem.byteCount(of: path)) != shard.bytes else { continue }
@@ -165,7 +165,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
         // Sorting by time misplaces a generation that started while the clocks were ahead. So order by slots, unless the nodes reused them.
         all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
             let first = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
-            ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
+            ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.precedes(before: $0.manifest) } ?? ordered.endIndex)
         }
     }
 
@@ -190,7 +190,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
     }
 
     /// Whether `other` is a later generation of the same cluster, which starts from newer snapshots.
-    private func begins(before other: GenerationManifest) -> Bool {
+    private func precedes(before other: GenerationManifest) -> Bool {
         let slots: [(own: UInt64, other: UInt64)] = shards.filter { $0.genesis != nil }.compactMap { own in
             other.shards.first { $0.name == own.name && $0.genesis == own.genesis }.map { (own.slot, $0.slot) }
         }
@@ -201,7 +201,7 @@ package struct GenerationManifest: Codable, Hashable, Sendable {
     package func write(in directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let path = "\(directory)/\(Self.name)"
         try fileSystem.delete(path + ".part")
-        try fileSystem.write(Array((ChecksummedJSON.adding(to: JSONText.of(self)) + "\n").utf8), to: path + ".part", at: 0)
+        try fileSystem.write(Array((ChecksummedJSON.addingChecksum(to: JSONText.of(self)) + "\n").utf8), to: path + ".part", at: 0)
         try fileSystem.sync(path + ".part")
         try fileSystem.rename(path + ".part", to: path)
         try fileSystem.syncDirectory(directory)

@@ -34,7 +34,7 @@ final class LogDownload {
     }
 
     /// Whether a node reported that it has already compacted the next entry that this download needs.
-    var isCompacted: Bool { hasCompacted(through: log.lastSlot.next) }
+    var isNextEntryCompacted: Bool { hasCompacted(through: log.lastSlot.next) }
 
     func hasCompacted(through slot: Slot) -> Bool { failureReasons.values.contains { $0.contains("does not have slot \(slot) ") } }
 
@@ -61,7 +61,8 @@ final class LogDownload {
     /// Returns a slot at or above every slot chosen before the call. Nil if no leader answers.
     func endSlot(askingFirst leader: String?, retries: Bool) throws -> Slot? {
         var end: Slot?
-        _ = try retrying(nodes.filter { $0 == leader } + nodes.filter { $0 != leader }, for: retries ? Self.retryMilliseconds : 0) { node in
+        _ = try tryEachNode(nodes.filter { $0 == leader } + nodes.filter { $0 != leader }, for: retries ? Self.retryMilliseconds : 0) {
+            node in
             if case .integer(let slot)? = try ask(node, ["END", shard]), slot >= 0 { end = Slot(UInt64(slot)) }
             return end != nil
         }
@@ -70,7 +71,7 @@ final class LogDownload {
 
     func fetch(through end: Slot) throws {
         guard log.lastSlot < end,
-            try !retrying(nodes, for: Self.retryMilliseconds, { try fetchAvailable(from: $0, through: end) && log.lastSlot >= end })
+            try !tryEachNode(nodes, for: Self.retryMilliseconds, { try fetchAvailable(from: $0, through: end) && log.lastSlot >= end })
         else { return }
         throw ExitFailure.unavailable(
             "no node gives the log of \(shard) from slot \(log.lastSlot.next) on (\(failureSummary)): run this again, and raise log-bytes if the logs "
@@ -80,7 +81,7 @@ final class LogDownload {
     var failureSummary: String { nodes.compactMap { node in failureReasons[node].map { "\(node): \($0)" } }.joined(separator: "; ") }
 
     /// Tries the nodes in turn until `attempt` returns true, or the time runs out.
-    private func retrying(_ nodes: [String], for milliseconds: Int64, _ attempt: (String) throws -> Bool) throws -> Bool {
+    private func tryEachNode(_ nodes: [String], for milliseconds: Int64, _ attempt: (String) throws -> Bool) throws -> Bool {
         let deadline = source.milliseconds + milliseconds
         while try !nodes.contains(where: attempt) {
             guard source.milliseconds < deadline else { return false }

@@ -26,10 +26,10 @@ package final class LogFollower {
     package private(set) var manifest: GenerationManifest
     package private(set) var status: ClusterStatus
     /// Adds the cluster file and the users, which no shard's log has, to a round's manifest. Returns the reason if they are unavailable.
-    var completeManifest: (inout GenerationManifest, ClusterStatus) throws -> String? = { _, _ in nil }
+    var addClusterFileAndUsers: (inout GenerationManifest, ClusterStatus) throws -> String? = { _, _ in nil }
     /// The manifest on disk.
     package private(set) var writtenManifest: GenerationManifest?
-    /// The last result of `completeManifest`. Kept so that the same message is not printed every second.
+    /// The last result of `addClusterFileAndUsers`. Kept so that the same message is not printed every second.
     private var lastReportedBlocker: String?
     private let source: any BackupSource
     private let environment: StorageEnvironment
@@ -110,8 +110,8 @@ package final class LogFollower {
     }
 
     /// Why a restore could not use the files, or nil. Checks only the snapshots' sizes, and the logs' first and last entries.
-    func damage() -> String? {
-        if let missing = manifest.missingSnapshot(in: directory, environment.fileSystem) { return missing }
+    func damageReason() -> String? {
+        if let missing = manifest.missingSnapshotMessage(in: directory, environment.fileSystem) { return missing }
         for shard in manifest.shards {
             let log = logs[shard.name]?.log ?? removedShardLogs[shard.name] ?? manifest.log(of: shard, in: directory, environment)
             if logs[shard.name] == nil { removedShardLogs[shard.name] = log }
@@ -175,7 +175,7 @@ package final class LogFollower {
             manifest.shards[index].genesis = genesis
             try recordLogEnd(log, at: index)
         }
-        let blocker = try completeManifest(&manifest, status)
+        let blocker = try addClusterFileAndUsers(&manifest, status)
         if progress == .current {
             if manifest.since == 0 { manifest.since = began }
             manifest.until = max(began, manifest.since)
@@ -196,7 +196,7 @@ package final class LogFollower {
             let download = logs[shard.name]
         else { return false }
         if let chosen = try download.chosenEntry(at: end) {
-            // Read errors are ignored here, since `damage` finds them.
+            // Read errors are ignored here, since `damageReason` finds them.
             if let own = try? download.log.entry(at: end), own != chosen { return true }
             let table = BackupTable(path: GenerationManifest.tablePath(of: shard.name, in: directory), environment: environment)
             if shard.end == shard.slot, let stamp = try? table.appliedPosition().stamp, stamp != chosen.stamp { return true }
@@ -235,7 +235,7 @@ package final class LogFollower {
         if download.log.lastSlot < end ?? Slot(.max) { try download.fetchFromAll() }
         guard let end else { return .waiting("\(download.shard) has no leader") }
         guard download.log.lastSlot < end else { return .current }
-        guard download.isCompacted else { return .waiting("no node gives the end of the log of \(download.shard)") }
+        guard download.isNextEntryCompacted else { return .waiting("no node gives the end of the log of \(download.shard)") }
         return .broken(
             "no node has slot \(download.log.lastSlot.next) of \(download.shard) any more; a larger log-slots allows longer pauses")
     }

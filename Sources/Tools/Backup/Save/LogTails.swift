@@ -14,7 +14,7 @@ package final class LogTails {
     private var downloads: [String: LogDownload] = [:]
     private var lastFetchAt: Int64
     /// For each shard whose newer log entries can't be fetched from the cluster, the reason.
-    package private(set) var problems: [String: String] = [:]
+    package private(set) var failureReasonByShard: [String: String] = [:]
     package let title: String
 
     /// `stretches` has the newest stored log of each shard. The entries after them are downloaded into files in `directory`.
@@ -26,7 +26,7 @@ package final class LogTails {
         lastFetchAt = source.milliseconds
         for shard in status.shardNames where !status.hasNotBootstrapped(shard) {
             guard let stretch = stretches.first(where: { $0.shard == shard }) else {
-                problems[shard] = "the source has no log of it"
+                failureReasonByShard[shard] = "the source has no log of it"
                 continue
             }
             do { try begin(after: stretch) } catch let error as ExitFailure where error.isUnavailable { dropTail(shard, "\(error)") }
@@ -57,7 +57,7 @@ package final class LogTails {
 
     private func dropTail(_ shard: String, _ problem: String) {
         downloads[shard] = nil
-        problems[shard] = problem
+        failureReasonByShard[shard] = problem
     }
 
     /// Fetches all of the shard's entries that were chosen before the call. Gives up on the shard if the nodes have compacted any of them.
@@ -68,7 +68,7 @@ package final class LogTails {
         }
         if download.log.lastSlot < last { try download.fetchNewEntries() }
         if download.log.lastSlot < last { try download.fetchFromAll() }
-        guard download.log.lastSlot >= last || !download.isCompacted else {
+        guard download.log.lastSlot >= last || !download.isNextEntryCompacted else {
             return dropTail(shard, "the nodes have dropped the entries after slot \(download.log.lastSlot)")
         }
         try download.fetch(through: last)

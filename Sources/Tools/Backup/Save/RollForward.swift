@@ -48,9 +48,9 @@ package struct RollForward {
 
     /// Returns `shards` with later end slots where needed, so that the shards that the command involves keep everything before it. The
     /// other shards' ends come from timestamps, and may be too early to complete those transactions.
-    static func extending(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveDependency]) throws -> [Shard] {
+    static func extendingEnds(_ shards: [Shard], toKeep boundary: CommandBoundary, moves: [MoveDependency]) throws -> [Shard] {
         let snapshotCommits = try commitsInSnapshots(of: shards)
-        let needed: [String: UInt64] = try BackupCut.slotsNeeded(by: boundary.slotsBeforeCommand.mapValues(\.rawValue), moves: moves) {
+        let needed: [String: UInt64] = try BackupCut.earliestCut(by: boundary.slotsBeforeCommand.mapValues(\.rawValue), moves: moves) {
             body in
             try forEachCommit(of: shards, snapshotCommits) { if $0.id != boundary.transaction { body($0) } }
         }

@@ -59,7 +59,7 @@ struct RoundFiles {
     }
 
     func last(where isWanted: (GenerationManifest) -> Bool = { _ in true }) throws(StorageError) -> GenerationManifest? {
-        for first in try firstNumbers().reversed() {
+        for first in try firstRoundNumbers().reversed() {
             if let found = try read(first).rounds.last(where: isWanted) { return found }
         }
         return nil
@@ -67,13 +67,13 @@ struct RoundFiles {
 
     /// Returns the paths of the damaged files that may have recorded a backup round later than `round`.
     func damagedPaths(after round: UInt64 = 0) throws -> [String] {
-        let all = try firstNumbers()
+        let all = try firstRoundNumbers()
         return try all.dropFirst(all.lastIndex { $0 <= round } ?? 0).filter { try read($0).isDamaged }.map(path)
     }
 
     private func path(_ first: UInt64) -> String { "\(directory)/rounds.\(first).jsonl" }
 
-    private func firstNumbers() throws(StorageError) -> [UInt64] {
+    private func firstRoundNumbers() throws(StorageError) -> [UInt64] {
         let names = try fileSystem.names(in: directory).filter { $0.hasPrefix("rounds.") && $0.hasSuffix(".jsonl") }
         return names.compactMap { UInt64($0.dropFirst("rounds.".count).dropLast(".jsonl".count)) }.sorted()
     }
@@ -101,6 +101,6 @@ struct RoundFiles {
         let before = former?.ends ?? [:]
         let step = Delta(until: manifest.until, ends: manifest.ends.filter { before[$0.key] != $0.value })
         let text = try former.map(step.applied) == manifest ? encoder.encode(step) : encoder.encode(manifest)
-        return Array(ChecksummedJSON.adding(to: String(decoding: text, as: UTF8.self)).utf8) + [lineFeed]
+        return Array(ChecksummedJSON.addingChecksum(to: String(decoding: text, as: UTF8.self)).utf8) + [lineFeed]
     }
 }

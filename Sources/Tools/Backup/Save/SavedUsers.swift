@@ -107,12 +107,12 @@ package struct SavedUsers {
 
     package func write(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
         let file = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o640 : 0o600)
-        try file.write(Array(ChecksummedJSON.adding(to: JSONText.of(changes)).utf8))
+        try file.write(Array(ChecksummedJSON.addingChecksum(to: JSONText.of(changes)).utf8))
         try file.finish()
     }
 
     package func write(intoFile path: String) throws {
         guard names.isEmpty || chmod(path, 0o600) == 0 else { throw OutputFile.failure("protect", path) }
-        try StoredACLUsers.add(ChecksummedJSON.adding(to: JSONText.of(changes)), toBackup: path)
+        try StoredACLUsers.add(ChecksummedJSON.addingChecksum(to: JSONText.of(changes)), toBackup: path)
     }
 }

@@ -14,7 +14,7 @@ final class SnapshotDownload {
     private let fileSystem: any StorageFileSystem
     private let onCopyStart: (OfferedSnapshot) -> Void
     private var untriedNodes: ArraySlice<String>
-    private var requeuedNodes: Set<String> = []
+    private var retriedNodes: Set<String> = []
     private var failureReasons: [String]
 
     /// A downloaded file whose check has started.
@@ -50,7 +50,7 @@ final class SnapshotDownload {
                 onCopyStart(snapshot)
                 // Try each node twice. The snapshot may be damaged, or be dropped to free space for clients' writes. The node then makes
                 // another, or says how much space it needs.
-                if requeuedNodes.insert(node).inserted { untriedNodes.append(node) }
+                if retriedNodes.insert(node).inserted { untriedNodes.append(node) }
                 try snapshot.copy(to: table.path, fileSystem, meanwhile: meanwhile)
                 return UncheckedCopy(snapshot: snapshot, check: source.start { [table] in try table.verifyIntegrity() })
             } catch let error as ExitFailure where error.isUnavailable {

@@ -12,7 +12,7 @@ package struct TarReader {
     private var attributes: [String: String] = [:]
 
     private static let attributeBytesMax: UInt64 = 1 << 20
-    private static let compressors: [(name: String, magic: [UInt8])] = [
+    private static let compressionFormats: [(name: String, magic: [UInt8])] = [
         ("gzip", [0x1F, 0x8B]), ("zstd", [0x28, 0xB5, 0x2F, 0xFD]), ("xz", [0xFD, 0x37, 0x7A, 0x58]), ("bzip2", [0x42, 0x5A, 0x68]),
         ("lz4", [0x04, 0x22, 0x4D, 0x18]),
     ]
@@ -39,7 +39,7 @@ package struct TarReader {
         guard TarHeader(Array(start)) == nil else {
             throw .usage("\(path) is a tar archive: unpack it, or for restore, export and verify write - in its place, and add < \(path)")
         }
-        guard let name = compressor(of: Array(start)) else { return }
+        guard let name = compressionFormat(of: Array(start)) else { return }
         throw .usage(
             "\(path) is compressed: unpack it, or for restore, export and verify write - in its place, and pipe it in with \(name) -dc")
     }
@@ -49,7 +49,7 @@ package struct TarReader {
         self.directory = directory
     }
 
-    private static func compressor(of start: [UInt8]) -> String? { compressors.first { start.starts(with: $0.magic) }?.name }
+    private static func compressionFormat(of start: [UInt8]) -> String? { compressionFormats.first { start.starts(with: $0.magic) }?.name }
 
     /// Reads the next member's header. Nil at the first of the two empty blocks that end an archive.
     private mutating func nextHeader() throws(ExitFailure) -> TarHeader? {
@@ -67,7 +67,7 @@ package struct TarReader {
         guard !block.isEmpty else {
             throw .inputOutput("the stream is empty: check the command that writes it; docker and kubectl need -i")
         }
-        if let name = Self.compressor(of: block) { throw .inputOutput("the stream is compressed: pipe it through \(name) -d") }
+        if let name = Self.compressionFormat(of: block) { throw .inputOutput("the stream is compressed: pipe it through \(name) -d") }
         guard !block.starts(with: "SQLite format".utf8) else {
             throw .inputOutput("the stream is a SQLite file: name that file instead of -")
         }

@@ -85,7 +85,7 @@ package struct Comparison: ParsableArguments {
     private func measure(_ workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed, into report: inout FindingReport)
         throws
     {
-        let clusters = try filledClusters(for: workloads, drivers, on: testbed)
+        let clusters = try preloadedClusters(for: workloads, drivers, on: testbed)
         // If the systems share a disk, one system's deferred writes would be counted against the next system's load.
         let sharesDevice = clusters.count > 1 && clusters[0].device != nil
         if sharesDevice { for cluster in clusters { cluster.waitForDeferredWrites() } }
@@ -105,15 +105,15 @@ package struct Comparison: ParsableArguments {
     }
 
     /// Starts and fills all systems concurrently, since one that waits for its syncs leaves the CPUs to the others.
-    private func filledClusters(for workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed) throws -> [Cluster] {
+    private func preloadedClusters(for workloads: [Workload], _ drivers: [any SystemDriver], on testbed: Testbed) throws -> [Cluster] {
         let dataset = workloads[0].dataset
         let clusters: [Cluster] = try drivers.filter { driver in workloads.contains { $0.runs(on: driver.wireProtocol) } }.map { driver in
             testbed.say("\(driver.name): started and filled")
-            return try testbed.start((driver as? DecreeDriver)?.sharded(count: dataset.shards) { _ in "leader: dc1" } ?? driver)
+            return try testbed.start((driver as? DecreeDriver)?.withShards(count: dataset.shards) { _ in "leader: dc1" } ?? driver)
         }
         let fills: [Background<LoadOutcome>] = try clusters.map { ($0.driver.name, try preloadSettings(of: $0, with: dataset)) }.map {
             name, preload in
-            Background { [say = testbed.say] in try preload.runFill(control: $0, say: { say("\(name): \($0)") }) }
+            Background { [say = testbed.say] in try preload.runPreload(control: $0, say: { say("\(name): \($0)") }) }
         }
         defer { for preload in fills { preload.control.stop() } }
         for (cluster, preload) in zip(clusters, fills) {
@@ -126,14 +126,14 @@ package struct Comparison: ParsableArguments {
     }
 
     private func preloadSettings(of cluster: Cluster, with dataset: Workload.Dataset) throws -> LoadSettings {
-        var preload: LoadSettings = cluster.driver.load(try keySpace(of: dataset), at: try cluster.leader()).filling(
+        var preload: LoadSettings = cluster.driver.load(try keySpace(of: dataset), at: try cluster.leader()).preloadSettings(
             valueSize: dataset.valueSize)
-        preload.command = dataset.fill
+        preload.command = dataset.preloadCommand
         preload.checksReplies = true
         // A system that is short of memory may stall its writers for a long time.
         preload.timeout = 120
         // Preload with MSET only if there is one shard. Across shards, each MSET would be a cross-shard transaction.
-        if preload.wireProtocol == .redis, dataset.fill == nil, dataset.shards == 1, prefixes.count == 1 {
+        if preload.wireProtocol == .redis, dataset.preloadCommand == nil, dataset.shards == 1, prefixes.count == 1 {
             preload.keysPerWrite = max(1, min(100, 65_536 / max(1, dataset.valueSize)))
             preload.pipeline = 1
         }

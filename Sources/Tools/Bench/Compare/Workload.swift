@@ -5,7 +5,7 @@ package struct Workload: Sendable {
         var keys: Int
         var valueSize: Int = 256
         /// The command that loads the data, sent once for each key. Nil means SET.
-        package var fill: CommandTemplate?
+        package var preloadCommand: CommandTemplate?
         /// The number of Decree's shards that the keys are spread over. One node leads them all.
         var shards: Int = 1
     }
@@ -20,7 +20,7 @@ package struct Workload: Sendable {
     /// The number of commands that a client sends per batch. If nil, the comparison's `--pipeline` applies.
     var batch: Int?
 
-    var hasValues: Bool { dataset.fill?.words.contains(.value) ?? true }
+    var hasValues: Bool { dataset.preloadCommand?.words.contains(.value) ?? true }
 
     /// Whether the workload can run on this protocol. etcd's gateway has only single puts and gets, and loads a large table too slowly.
     func runs(on wireProtocol: LoadSettings.WireProtocol) -> Bool {
@@ -73,13 +73,14 @@ extension Workload {
             command: CommandTemplate(["HGETALL", .key("")], reply: .strings(20)), dataset: hashes),
         Workload(
             name: "zrange-by-score", summary: "ZRANGEBYSCORE of ten members, from one sorted set with a member for each key", mix: .get,
-            command: CommandTemplate(["ZRANGEBYSCORE", ranking, .number(plus: 0), .number(plus: 9)], reply: .range(10)), dataset: sortedSet),
+            command: CommandTemplate(["ZRANGEBYSCORE", rankingKey, .number(plus: 0), .number(plus: 9)], reply: .range(10)),
+            dataset: sortedSet),
         Workload(name: "large-get", summary: "GET in a table that outgrows the caches", mix: .get, dataset: Dataset(keys: 2_000_000)),
         Workload(name: "large-set", summary: "SET in a table that outgrows the caches", mix: .set, dataset: Dataset(keys: 2_000_000)),
         Workload(
             name: "large-hgetall", summary: "HGETALL of ten fields, in a table that outgrows the caches", mix: .get,
             command: CommandTemplate(["HGETALL", .key("")], reply: .strings(20)),
-            dataset: Dataset(keys: 1_000_000, valueSize: hashes.valueSize, fill: hashes.fill)),
+            dataset: Dataset(keys: 1_000_000, valueSize: hashes.valueSize, preloadCommand: hashes.preloadCommand)),
     ]
 
     private static let limiterScript: CommandTemplate.Word = """
@@ -99,12 +100,12 @@ extension Workload {
         return job
         """
 
-    private static let ranking: CommandTemplate.Word = .sharedKey(":ranking")
+    private static let rankingKey: CommandTemplate.Word = .sharedKey(":ranking")
     private static let fields: [CommandTemplate.Word] = (0..<10).flatMap { [.text(Array("field\($0)".utf8)), .value] }
 
     // Accept a reply of 0, which preloading gets when it retries a write that had already succeeded.
     private static let hashes = Dataset(
-        keys: 20_000, valueSize: 32, fill: CommandTemplate(["HSET", .key("")] + fields, reply: .integer(atLeast: 0)))
+        keys: 20_000, valueSize: 32, preloadCommand: CommandTemplate(["HSET", .key("")] + fields, reply: .integer(atLeast: 0)))
     private static let sortedSet = Dataset(
-        keys: 200_000, fill: CommandTemplate(["ZADD", ranking, .number(plus: 0), .key("")], reply: .integer(atLeast: 0)))
+        keys: 200_000, preloadCommand: CommandTemplate(["ZADD", rankingKey, .number(plus: 0), .key("")], reply: .integer(atLeast: 0)))
 }

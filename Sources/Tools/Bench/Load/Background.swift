@@ -5,7 +5,7 @@ import Synchronization
 package final class LoadControl: Sendable {
     private let stopFlag = Atomic<Bool>(false)
     private let completed = Atomic<Int>(0)
-    private let preserveKeysFlag = Atomic<Bool>(false)
+    private let avoidsOverwritesFlag = Atomic<Bool>(false)
     private let limit = Atomic<Int>(.max)
 
     package init() {}
@@ -17,9 +17,9 @@ package final class LoadControl: Sendable {
     package var completedCount: Int { completed.load(ordering: .relaxed) }
     func record(completed count: Int) { completed.store(count, ordering: .relaxed) }
 
-    /// Makes a load with `isChecked` use a new key for each further write, since an overwrite would hide the loss of an earlier write.
-    func preserveKeys() { preserveKeysFlag.store(true, ordering: .relaxed) }
-    var preservesKeys: Bool { preserveKeysFlag.load(ordering: .relaxed) }
+    /// Makes a load with `detectsLostWrites` use a new key for each further write, since an overwrite would hide the loss of an earlier write.
+    func stopOverwritingKeys() { avoidsOverwritesFlag.store(true, ordering: .relaxed) }
+    var avoidsOverwrites: Bool { avoidsOverwritesFlag.load(ordering: .relaxed) }
 
     /// The number of successful operations at which a closed-loop load pauses, until this limit is raised.
     var completedMax: Int {

@@ -5,7 +5,7 @@ package struct LatencyHistogram: Sendable {
 
     private var buckets: [UInt32] = Array(repeating: 0, count: bucket(nanosecondsMax) + 1)
     private var sum: Double = 0
-    private var longest: UInt64 = 0
+    private var longestNanoseconds: UInt64 = 0
     package private(set) var count: Int = 0
 
     package init() {}
@@ -20,7 +20,7 @@ package struct LatencyHistogram: Sendable {
         buckets[Self.bucket(latency)] &+= 1
         count += 1
         sum += Double(latency)
-        longest = max(longest, latency)
+        longestNanoseconds = max(longestNanoseconds, latency)
     }
 
     /// The mean latency, in microseconds.
@@ -30,11 +30,11 @@ package struct LatencyHistogram: Sendable {
     package func percentile(_ percent: Double) -> Double {
         var remaining = max(1, Int((percent / 100 * Double(count)).rounded(.up)))
         var index = 0
-        while index < Self.bucket(longest), remaining > buckets[index] {
+        while index < Self.bucket(longestNanoseconds), remaining > buckets[index] {
             remaining -= Int(buckets[index])
             index += 1
         }
         let shift = max(0, index / 1024 - 1)
-        return Double(min(longest, UInt64(index - shift * 1024 + 1) << (shift + 6) - 1)) / 1000
+        return Double(min(longestNanoseconds, UInt64(index - shift * 1024 + 1) << (shift + 6) - 1)) / 1000
     }
 }

@@ -5,15 +5,15 @@ extension LoadLoop {
     /// Issues operations until the connection's pipeline is full.
     func fillPipeline(_ connection: LoadConnection, _ now: UInt64) {
         guard isIssuing, connection.state == .open, !connection.isPaused else { return }
-        guard schedule == nil else { return becomeIdle(connection) }
-        guard recorder.successes < control.completedMax else { return pause(connection, now) }
+        guard schedule == nil else { return markIdle(connection) }
+        guard recorder.successCount < control.completedMax else { return pause(connection, now) }
         guard !settings.isBatched else { return issueBatch(connection, now) }
-        while !connection.isFull, issue(connection, dueAt: now, now) {}
+        while !connection.isFull, issueOperation(connection, dueAt: now, now) {}
     }
 
     /// Queues the load's next operation on the connection. Returns false if no operations are left.
-    func issue(_ connection: LoadConnection, dueAt: UInt64, _ now: UInt64) -> Bool {
-        guard let next = source.next(of: connection.index, takesNewKey: control.preservesKeys) else { return false }
+    func issueOperation(_ connection: LoadConnection, dueAt: UInt64, _ now: UInt64) -> Bool {
+        guard let next = operationSource.next(of: connection.index, takesNewKey: control.avoidsOverwrites) else { return false }
         send(next, connection, dueAt: dueAt, now)
         endBatch(connection, hasWrite: next.request == .set)
         return true
@@ -21,12 +21,12 @@ extension LoadLoop {
 
     private func issueBatch(_ connection: LoadConnection, _ now: UInt64) {
         guard connection.pending.isEmpty else { return }
-        while !connection.isFull, let next = source.next(of: connection.index) { send(next, connection, dueAt: now, now) }
+        while !connection.isFull, let next = operationSource.next(of: connection.index) { send(next, connection, dueAt: now, now) }
         if !connection.pending.isEmpty { endBatch(connection, hasWrite: connection.pending.contains { $0.operation.request == .set }) }
     }
 
     private func send(_ next: OperationSource.PlannedOperation, _ connection: LoadConnection, dueAt: UInt64, _ now: UInt64) {
-        source.write(next, dialect, into: &connection.output)
+        operationSource.write(next, dialect, into: &connection.output)
         connection.pending.append(LoadConnection.PendingOperation(dueAt: dueAt, sentAt: now, operation: next))
     }
 
@@ -46,12 +46,12 @@ extension LoadLoop {
         if index > 0, connection.pending[index - 1].batchEnd == .replicaWait {
             return finishBatch(connection, waitFailure: replicaWait?.failure(in: reply), now)
         }
-        connection.pending[index].failure = check(reply, to: connection.pending[index].operation, now)
+        connection.pending[index].failure = failureOfReply(reply, to: connection.pending[index].operation, now)
         connection.answeredCount += 1
         if connection.pending[index].batchEnd == .ownReply { finishBatch(connection, waitFailure: nil, now) }
     }
 
-    private func check(_ reply: Response, to operation: OperationSource.PlannedOperation, _ now: UInt64) -> Response.Failure? {
+    private func failureOfReply(_ reply: Response, to operation: OperationSource.PlannedOperation, _ now: UInt64) -> Response.Failure? {
         if case .failure(let failure) = reply { return failure }
         let isRead = operation.request == .get
         if let expected: ExpectedReply = settings.command?.reply ?? (settings.checksReplies ? (isRead ? .value : .done) : nil) {
@@ -78,10 +78,10 @@ extension LoadLoop {
     func finish(_ pending: LoadConnection.PendingOperation, _ connection: LoadConnection, _ now: UInt64) {
         var operation = pending.operation
         if let failure = pending.failure {
-            source.recordFailure(operation.key, of: connection.index, isIndefinite: failure.isIndefinite)
+            operationSource.recordFailure(operation.key, of: connection.index, isIndefinite: failure.isIndefinite)
             recorder.recordFailure(failure.code, at: now)
             // Preloading retries failed writes, so fail now if the server does not support the command. It would otherwise never end.
-            if settings.isFill, settings.command != nil, failure.code == "ERR" || failure == .wrongReply {
+            if settings.visitsEachKeyOnce, settings.command != nil, failure.code == "ERR" || failure == .wrongReply {
                 self.failure = BenchFailure("\(settings.endpoints[connection.endpoint]) refuses the fill: \(failure.code)")
             }
             // Pause only in a closed loop. An open loop keeps its rate after an error.
@@ -92,7 +92,7 @@ extension LoadLoop {
             send(operation, connection, dueAt: pending.dueAt, now)
             return endBatch(connection, hasWrite: true)
         } else {
-            source.recordSuccess(operation.key, operation.number)
+            operationSource.recordSuccess(operation.key, operation.number)
             recorder.recordSuccess(operation.kind, dueAt: pending.dueAt, at: now)
         }
         fillPipeline(connection, now)

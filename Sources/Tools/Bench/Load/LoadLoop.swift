@@ -14,7 +14,7 @@ package final class LoadLoop {
     private let progress: (LoadResult.Point) -> Void
     private var poller: Poller
     var connections: [LoadConnection] = []
-    var source: OperationSource
+    var operationSource: OperationSource
     var recorder: Recorder
     /// When the operations of an open loop are due. Nil in a closed loop.
     var schedule: Schedule?
@@ -27,7 +27,7 @@ package final class LoadLoop {
     var failure: BenchFailure?
     private var nextTimeoutCheck: UInt64 = 0
     private var cpuAtStart: UInt64?
-    private var cpuUsed: UInt64 = 0
+    private var cpuNanosecondsUsed: UInt64 = 0
 
     /// How often to look for overdue operations. It is also the longest wait for events.
     private static let timeoutCheckInterval = Clock.second / 100
@@ -39,11 +39,11 @@ package final class LoadLoop {
         self.control = control
         self.progress = progress
         dialect = settings.dialect
-        replicaWait = settings.wireProtocol == .redis ? ReplicaWait(replicas: settings.waitFor, isSynced: settings.waitsForSync) : nil
+        replicaWait = settings.wireProtocol == .redis ? ReplicaWait(replicas: settings.waitFor, waitsForSync: settings.waitsForSync) : nil
         replicaWaitRequest = [replicaWait?.prelude, replicaWait?.words].compactMap { $0 }.flatMap { Reply.request($0) }
         addresses = try settings.endpoints.map { endpoint throws(BenchFailure) in try endpoint.resolved() }
         poller = try Poller()
-        source = OperationSource(settings)
+        operationSource = OperationSource(settings)
         let now = Clock.now()
         recorder = Recorder(now: now, warmUp: settings.warmUp, seconds: settings.seconds, interval: settings.interval)
         schedule = settings.rate.map { Schedule(start: now, rate: $0) }
@@ -55,20 +55,20 @@ package final class LoadLoop {
     package func run() throws(BenchFailure) -> LoadOutcome {
         defer { for connection in connections { connection.close() } }
         for connection in connections { open(connection, Clock.now()) }
-        while failure == nil, step(Clock.now()) {}
+        while failure == nil, runIteration(Clock.now()) {}
         if let failure { throw failure }
         let now = Clock.now()
         for connection in connections { failPendingOperations(connection, "TIMEOUT", now) }
         let unsent = schedule.map { $0.unsentCount(until: recorder.end) } ?? 0
-        let result = recorder.result(unsent: unsent, cpu: cpuUsed, now: min(now, recorder.end))
+        let result = recorder.result(unsent: unsent, cpu: cpuNanosecondsUsed, now: min(now, recorder.end))
         return LoadOutcome(
             settings: settings, result: result, startedAt: recorder.start, firstSuccess: recorder.firstSuccess,
-            completed: recorder.successes,
-            checkedKeys: source.checkedKeys)
+            completed: recorder.successCount,
+            checkedKeys: operationSource.checkedKeys)
     }
 
     /// Runs one iteration of the event loop. Returns false when the load is finished.
-    private func step(_ now: UInt64) -> Bool {
+    private func runIteration(_ now: UInt64) -> Bool {
         handleTimers(now)
         let ready = poller.wait(nanoseconds: waitNanoseconds(now))
         for event in 0..<ready {
@@ -89,28 +89,28 @@ package final class LoadLoop {
     }
 
     private func handleTimers(_ now: UInt64) {
-        control.record(completed: recorder.successes)
+        control.record(completed: recorder.successCount)
         if cpuAtStart == nil, now >= recorder.start { cpuAtStart = Clock.threadCPU() }
-        if isIssuing, now >= recorder.end || control.isStopping || source.isExhausted { finishIssuing(now) }
+        if isIssuing, now >= recorder.end || control.isStopping || operationSource.isExhausted { finishIssuing(now) }
         guard now >= nextTimeoutCheck else { return }
         nextTimeoutCheck = now + Self.timeoutCheckInterval
         if let point = recorder.closeElapsedIntervals(now) { progress(point) }
         let bound = Clock.nanoseconds(settings.timeout)
         for connection in connections where !connection.pending.isEmpty && now > connection.pending[0].sentAt + bound {
-            drop(connection, "TIMEOUT", now)
+            dropConnection(connection, "TIMEOUT", now)
         }
         guard let primary = settings.primary?.index else { return }
         for connection in connections where connection.state != .closed && connection.endpoint != primary {
-            drop(connection, "FAILOVER", now)
+            dropConnection(connection, "FAILOVER", now)
         }
     }
 
     private func finishIssuing(_ now: UInt64) {
         // Preloading retries failed writes, so it is not over while any write is still pending.
-        guard !(source.isExhausted && !control.isStopping && connections.contains { !$0.pending.isEmpty }) else { return }
+        guard !(operationSource.isExhausted && !control.isStopping && connections.contains { !$0.pending.isEmpty }) else { return }
         isIssuing = false
         recorder.endEarly(now)
-        cpuUsed = cpuAtStart.map { Clock.threadCPU() - $0 } ?? 0
+        cpuNanosecondsUsed = cpuAtStart.map { Clock.threadCPU() - $0 } ?? 0
     }
 
     // Connections
@@ -126,7 +126,7 @@ package final class LoadLoop {
         }
         Socket.setNoDelay(connection.socket)
         let code = address.with { connect(connection.socket, $0, $1) }
-        guard code == 0 || errno == EINPROGRESS else { return drop(connection, "CONNECTION", now) }
+        guard code == 0 || errno == EINPROGRESS else { return dropConnection(connection, "CONNECTION", now) }
         connection.state = .connecting
         connection.awaitsWritable = true
         poller.add(connection.socket, as: connection.index, forWriting: true)
@@ -137,7 +137,7 @@ package final class LoadLoop {
             var code: Int32 = 0
             var size = socklen_t(MemoryLayout<Int32>.size)
             getsockopt(connection.socket, SOL_SOCKET, SO_ERROR, &code, &size)
-            guard code == 0 else { return drop(connection, "CONNECTION", Clock.now()) }
+            guard code == 0 else { return dropConnection(connection, "CONNECTION", Clock.now()) }
             connection.state = .open
             let greeting = dialect.greeting
             connection.output.append(greeting.bytes)
@@ -151,7 +151,7 @@ package final class LoadLoop {
         while true {
             let progress = connection.receive()
             let now = Clock.now()
-            if progress == .broken { return drop(connection, "CONNECTION", now) }
+            if progress == .broken { return dropConnection(connection, "CONNECTION", now) }
             do {
                 try handleReplies(connection, now)
             } catch {
@@ -182,7 +182,7 @@ package final class LoadLoop {
     func flush(_ connection: LoadConnection) {
         guard connection.state == .open else { return }
         let progress = connection.send()
-        if progress == .broken { return drop(connection, "CONNECTION", Clock.now()) }
+        if progress == .broken { return dropConnection(connection, "CONNECTION", Clock.now()) }
         let awaits = progress == .partial
         if awaits != connection.awaitsWritable {
             connection.awaitsWritable = awaits
@@ -191,7 +191,7 @@ package final class LoadLoop {
     }
 
     /// Closes the connection. After a pause its client continues with the next endpoint.
-    private func drop(_ connection: LoadConnection, _ code: String, _ now: UInt64) {
+    private func dropConnection(_ connection: LoadConnection, _ code: String, _ now: UInt64) {
         connection.close()
         failPendingOperations(connection, code, now)
         connection.endpoint = (connection.endpoint + 1) % addresses.count
@@ -229,7 +229,7 @@ package final class LoadLoop {
 
     // An open loop
 
-    func becomeIdle(_ connection: LoadConnection) {
+    func markIdle(_ connection: LoadConnection) {
         guard !connection.isIdle else { return }
         connection.isIdle = true
         idleConnections.append(connection)
@@ -240,9 +240,9 @@ package final class LoadLoop {
         while let next = schedule?.next, next <= end, let connection = idleConnections.popFirst() {
             connection.isIdle = false
             guard connection.state == .open, !connection.isFull else { continue }
-            guard issue(connection, dueAt: next, now) else { break }
+            guard issueOperation(connection, dueAt: next, now) else { break }
             schedule?.advance()
-            if !connection.isFull { becomeIdle(connection) }
+            if !connection.isFull { markIdle(connection) }
             if !connection.needsFlush {
                 connection.needsFlush = true
                 connectionsToFlush.append(connection)

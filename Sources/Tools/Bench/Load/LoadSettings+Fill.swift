@@ -1,7 +1,7 @@
 extension LoadSettings {
-    /// Runs a load that visits each key once (see `filling`). After each interval it reports the progress, and calls `shouldStop`.
+    /// Runs a load that visits each key once (see `preloadSettings`). After each interval it reports the progress, and calls `shouldStop`.
     @discardableResult
-    package func runFill(
+    package func runPreload(
         control: LoadControl = LoadControl(), say: @escaping (String) -> Void,
         shouldStop: @escaping (LoadResult.Point) -> Bool = { _ in false }
     )

@@ -37,11 +37,11 @@ package struct LoadSettings: Sendable {
     /// The time that each point of the plots covers, in seconds.
     package var interval = 1.0
     /// Whether the load writes so that lost writes can be detected: each key has one client, which writes ascending numbers to it.
-    package var isChecked = false
-    /// For a load with `isChecked`, the range of values that each key may hold at the start. Nil if the keys are new.
+    package var detectsLostWrites = false
+    /// For a load with `detectsLostWrites`, the range of values that each key may hold at the start. Nil if the keys are new.
     var checkedKeys: CheckedKeys?
     /// Whether the load visits each key once, in order.
-    package var isFill = false
+    package var visitsEachKeyOnce = false
     /// How many keys each command writes when preloading. With more than one, the load uses MSET, and can't detect lost writes.
     package var keysPerWrite = 1
     /// How long a client pauses after an error, in seconds.
@@ -59,21 +59,22 @@ package struct LoadSettings: Sendable {
         try require(!endpoints.isEmpty, "there must be an endpoint")
         try require((1...10_000).contains(clients), "clients: 1 to 10000")
         try require((1...10_000).contains(pipeline), "pipeline: 1 to 10000")
-        try require(valueSize >= (isChecked ? 20 : 0) && valueSize <= 512 << 20, "value-size: at most 512 MiB")
+        try require(valueSize >= (detectsLostWrites ? 20 : 0) && valueSize <= 512 << 20, "value-size: at most 512 MiB")
         try require(rate.map { $0 > 0 && $0 <= 1e7 } ?? true, "rate: above 0, at most ten million a second")
         try require(seconds > 0 && warmUp >= 0 && timeout > 0, "seconds and timeout: above 0")
         try require(wireProtocol == .redis || pipeline == 1, "etcd's gateway takes one request at a time on a connection")
         try require(
-            !isChecked || isFill || (pipeline == 1 && keys.count >= clients), "a checked load has one write in flight per client")
+            !detectsLostWrites || visitsEachKeyOnce || (pipeline == 1 && keys.count >= clients),
+            "a checked load has one write in flight per client")
         try require(wireProtocol == .redis || command == nil, "etcd's gateway takes no Redis commands")
         try require(!isBatched || (rate == nil && !mix.isReadModifyWrite), "batches need a closed loop without read-modify-writes")
         return self
     }
 
     /// Returns the settings for a *fill*: a load that writes each key once, or with a reading `mix` reads each key once.
-    package func filling(mix: Mix = .set, valueSize: Int? = nil) -> LoadSettings {
+    package func preloadSettings(mix: Mix = .set, valueSize: Int? = nil) -> LoadSettings {
         var settings = self
-        settings.isFill = true
+        settings.visitsEachKeyOnce = true
         settings.mix = mix
         settings.valueSize = valueSize ?? self.valueSize
         settings.isReadOnly = false
@@ -82,7 +83,7 @@ package struct LoadSettings: Sendable {
         // Both protocols get the same number of pending operations. etcd has no pipelining, so it needs more clients.
         settings.clients = min(wireProtocol == .redis ? 16 : 256, keys.count)
         settings.pipeline = wireProtocol == .redis ? max(1, min(16, 65_536 / max(1, settings.valueSize))) : 1
-        settings.isChecked = false
+        settings.detectsLostWrites = false
         settings.warmUp = 0
         settings.seconds = 86_400
         settings.interval = 5

@@ -28,9 +28,10 @@ struct OperationSource {
         self.settings = settings
         keys = settings.keys
         random = SplitMix64(seed: settings.seed)
-        checkedKeys = settings.isChecked ? settings.checkedKeys ?? CheckedKeys(keyCount: keys.count, clients: settings.clients) : nil
+        checkedKeys =
+            settings.detectsLostWrites ? settings.checkedKeys ?? CheckedKeys(keyCount: keys.count, clients: settings.clients) : nil
         keyBytes = Array(repeating: 0, count: keys.size)
-        checkedValues = settings.isChecked ? CheckedValues(size: settings.valueSize) : nil
+        checkedValues = settings.detectsLostWrites ? CheckedValues(size: settings.valueSize) : nil
         valueBytes = []
         guard checkedValues == nil else { return }
         valueBytes.reserveCapacity(settings.valueSize + Self.valueOffsetCount)
@@ -38,17 +39,20 @@ struct OperationSource {
         for _ in 0..<settings.valueSize + Self.valueOffsetCount { valueBytes.append(UInt8(33 + random.number(below: 90))) }
     }
 
-    var isExhausted: Bool { settings.isFill && nextFillIndex >= keys.count && keysToRetry.isEmpty }
+    var isExhausted: Bool { settings.visitsEachKeyOnce && nextFillIndex >= keys.count && keysToRetry.isEmpty }
 
     /// Chooses the client's next operation. Returns nil once a fill has written all its keys.
     mutating func next(of client: Int, takesNewKey: Bool = false) -> PlannedOperation? {
-        if !settings.isFill, let (key, number) = takesNewKey ? checkedKeys?.attemptNewKey() : checkedKeys?.attempt(of: client, &random) {
+        if !settings.visitsEachKeyOnce,
+            let (key, number) = takesNewKey ? checkedKeys?.attemptNewKey() : checkedKeys?.attempt(of: client, &random)
+        {
             return PlannedOperation(kind: .write, request: .set, key: key, number: number)
         }
         guard !isExhausted else { return nil }
         let kind = settings.mix.draw(&random)
         return PlannedOperation(
-            kind: kind, request: kind == .write ? .set : .get, key: settings.isFill ? nextFillKey() : keys.draw(&random), number: 1)
+            kind: kind, request: kind == .write ? .set : .get, key: settings.visitsEachKeyOnce ? nextFillKey() : keys.draw(&random),
+            number: 1)
     }
 
     private mutating func nextFillKey() -> Int {
@@ -116,7 +120,7 @@ struct OperationSource {
     mutating func recordSuccess(_ key: Int, _ number: Int) { checkedKeys?.acknowledge(key, number) }
 
     mutating func recordFailure(_ key: Int, of client: Int, isIndefinite: Bool) {
-        if settings.isFill {
+        if settings.visitsEachKeyOnce {
             keysToRetry.append(key)
         } else if isIndefinite {
             checkedKeys?.replaceKey(key, of: client)

@@ -1,8 +1,8 @@
 /// Records the results of a load: latencies by kind of operation, errors by code, and a point for each interval.
 package struct Recorder {
     /// The shortest period without a successful operation that is recorded as a gap.
-    private static let gapMin = Clock.second / 50
-    private static let gapsMax = 10
+    private static let gapNanosecondsMin = Clock.second / 50
+    private static let recordedGapsMax = 10
 
     /// The measurement covers the times from `start` up to, but not including, `end`.
     package let start: UInt64
@@ -14,13 +14,13 @@ package struct Recorder {
     private var counts = OperationKind.allCases.map { _ in 0 }
     private var interval = LatencyHistogram()
     private var intervalStart: UInt64
-    private var intervalErrors = 0
+    private var intervalErrorCount = 0
     private var points: [LoadResult.Point] = []
     private var errors: [String: Int] = [:]
     private var missing = 0
     private var lastSuccess: UInt64
     private var gaps: [LoadResult.Gap] = []
-    private(set) var successes = 0
+    private(set) var successCount = 0
     private(set) var firstSuccess: UInt64?
 
     package init(now: UInt64, warmUp: Double, seconds: Double, interval: Double) {
@@ -34,9 +34,9 @@ package struct Recorder {
     package mutating func recordSuccess(_ kind: OperationKind, dueAt: UInt64, at now: UInt64) {
         let latency = now > dueAt ? now - dueAt : 0
         interval.record(latency)
-        successes += 1
+        successCount += 1
         if firstSuccess == nil { firstSuccess = now }
-        if now > lastSuccess + Self.gapMin { record(gapUntil: now) }
+        if now > lastSuccess + Self.gapNanosecondsMin { record(gapUntil: now) }
         lastSuccess = now
         guard now >= start, dueAt < end else { return }
         histogramsByKind[kind.rawValue].record(latency)
@@ -44,7 +44,7 @@ package struct Recorder {
     }
 
     package mutating func recordFailure(_ code: String, at now: UInt64) {
-        intervalErrors += 1
+        intervalErrorCount += 1
         if now >= start { errors[code, default: 0] += 1 }
     }
 
@@ -56,7 +56,7 @@ package struct Recorder {
         guard now >= start else { return }
         gaps.append(.init(at: Clock.seconds(from: start, to: lastSuccess), seconds: Clock.seconds(now - lastSuccess)))
         gaps.sort { $0.seconds > $1.seconds }
-        if gaps.count > Self.gapsMax { gaps.removeLast() }
+        if gaps.count > Self.recordedGapsMax { gaps.removeLast() }
     }
 
     /// Closes the intervals that have ended by now. Returns the last new point, if there is one.
@@ -71,10 +71,10 @@ package struct Recorder {
         points.append(
             LoadResult.Point(
                 at: Clock.seconds(from: start, to: intervalStart), perSecond: Double(interval.count) / length,
-                errorsPerSecond: Double(intervalErrors) / length, p50: interval.percentile(50),
+                errorsPerSecond: Double(intervalErrorCount) / length, p50: interval.percentile(50),
                 p99: interval.percentile(99), max: interval.percentile(100)))
         interval = LatencyHistogram()
-        intervalErrors = 0
+        intervalErrorCount = 0
         intervalStart += intervalLength
     }
 
@@ -82,7 +82,7 @@ package struct Recorder {
 
     package func result(unsent: Int, cpu: UInt64, now: UInt64) -> LoadResult {
         var finished = self
-        if now > lastSuccess + Self.gapMin { finished.record(gapUntil: now) }
+        if now > lastSuccess + Self.gapNanosecondsMin { finished.record(gapUntil: now) }
         let seconds = max(Clock.seconds(end - start), 1e-9)
         let operations = OperationKind.allCases.compactMap { kind -> LoadResult.Operation? in
             let histogram = histogramsByKind[kind.rawValue]

@@ -2,19 +2,19 @@
 package struct Schedule {
     package let start: UInt64
     private let intervalNanoseconds: Double
-    package private(set) var issued = 0
+    package private(set) var issuedCount = 0
 
     package init(start: UInt64, rate: Double) {
         self.start = start
         intervalNanoseconds = Double(Clock.second) / rate
     }
 
-    package var next: UInt64 { start + UInt64(Double(issued) * intervalNanoseconds) }
+    package var next: UInt64 { start + UInt64(Double(issuedCount) * intervalNanoseconds) }
 
-    package mutating func advance() { issued += 1 }
+    package mutating func advance() { issuedCount += 1 }
 
     /// The number of operations that were due by `end` but were not sent.
     package func unsentCount(until end: UInt64) -> Int {
-        end > start ? max(0, Int(Double(end - start) / intervalNanoseconds) - issued) : 0
+        end > start ? max(0, Int(Double(end - start) / intervalNanoseconds) - issuedCount) : 0
     }
 }

@@ -9,8 +9,8 @@ final class DamageRun {
         var file = 0
     }
 
-    private static let filesMax = 4
-    private static let overwritesMax = 2000
+    private static let damagedFilesMax = 4
+    private static let overwrittenKeysMax = 2000
 
     private let options: Recovery
     private let cluster: Cluster
@@ -35,7 +35,7 @@ final class DamageRun {
         cluster.stop(node)
         let (key, found) = try chooseKey(of: keys, seed: options.seed &+ UInt64(round))
         let targets = try found.isEmpty ? [FileDamage.fallbackTarget(in: cluster.dataDirectory(node), former: earlierCopyPath)] : found
-        if plan.file + 1 < min(targets.count, Self.filesMax) { nextPlan = Plan(kind: plan.kind, file: plan.file + 1) }
+        if plan.file + 1 < min(targets.count, Self.damagedFilesMax) { nextPlan = Plan(kind: plan.kind, file: plan.file + 1) }
         let target = targets[plan.file % targets.count]
         let damage = try FileDamage(plan.kind, at: target, in: cluster.dataDirectory(node), former: earlierCopyPath)
         // etcd refuses membership changes until the other members have been connected for 5 s. That wait must not count as repair time.
@@ -60,7 +60,7 @@ final class DamageRun {
         try cluster.start(node)
         try cluster.waitUntilWritable()
         let outcome = try load.run { control in
-            try cluster.wait("overwrites") { control.completedCount >= min(load.keys.count, Self.overwritesMax) }
+            try cluster.wait("overwrites") { control.completedCount >= min(load.keys.count, Self.overwrittenKeysMax) }
         }
         try cluster.waitUntilWritable()
         return outcome
@@ -86,19 +86,19 @@ final class DamageRun {
     private func restart(_ watch: DamageWatch) throws -> [Figure] {
         let start = Clock.now()
         try cluster.start(node)
-        let first = watch.observe(seconds: options.repairSeconds)
-        let needsReplacement = hasPeers && (first == .ended || first == .refusing)
+        let first = watch.pollState(seconds: options.repairSeconds)
+        let needsReplacement = hasPeers && (first == .exited || first == .refusesReads)
         if needsReplacement {
             cluster.kill([node])
             try cluster.wipe(node)
             try cluster.driver.replace(node, in: cluster) { try cluster.waitUntilCurrent(node) }
         }
-        let isIntact = (needsReplacement ? watch.observe(seconds: options.repairSeconds) : first) == .intact
+        let isIntact = (needsReplacement ? watch.pollState(seconds: options.repairSeconds) : first) == .intact
         let time = Figure("sound after", Clock.seconds(Clock.now() - start), .seconds)
         let bound: ClosedRange<Double>? = cluster.driver.mustDetectDamage ? 0...0 : nil
         return [
             Figure("wrong answers", watch.wrongKeys.count, allowed: bound), Figure("refused reads", watch.refusedKeys.count),
-            Figure("exits", first == .ended ? 1 : 0), Figure("replaced", needsReplacement ? 1 : 0),
+            Figure("exits", first == .exited ? 1 : 0), Figure("replaced", needsReplacement ? 1 : 0),
             // A server without peers may have no way to repair its files.
             Figure("never sound", isIntact ? 0 : 1, allowed: hasPeers ? bound : nil),
         ] + (isIntact ? [time] : [])

@@ -5,9 +5,9 @@ final class DamageWatch {
     enum State {
         /// The server has caught up, and answered every key correctly.
         case intact
-        case answeringWrongly
-        case refusing
-        case ended
+        case returnsWrongValues
+        case refusesReads
+        case exited
     }
 
     private let node: Int
@@ -29,12 +29,12 @@ final class DamageWatch {
     }
 
     /// Polls the server, and returns its state once it is intact or has exited, or else after `seconds`.
-    func observe(seconds: Double) -> State {
-        var state = State.refusing
+    func pollState(seconds: Double) -> State {
+        var state = State.refusesReads
         _ = Deadline(seconds).wait(pollMilliseconds: 5) {
-            state = cluster.isCurrent(node) ? readAll() : readDamagedKey()
-            if cluster.processes[node]?.poll() != nil { state = .ended }
-            return state == .intact || state == .ended
+            state = cluster.isCaughtUp(node) ? readAll() : readDamagedKey()
+            if cluster.processes[node]?.poll() != nil { state = .exited }
+            return state == .intact || state == .exited
         }
         return state
     }
@@ -42,7 +42,7 @@ final class DamageWatch {
     /// Reads the damaged key. Only a value that nobody wrote is wrong, since a starting server may refuse or return an older value.
     private func readDamagedKey() -> State {
         if verdicts(of: [damagedKey])?[0]?.wrong == 1 { wrongKeys.insert(damagedKey) }
-        return .refusing
+        return .refusesReads
     }
 
     private func readAll() -> State {
@@ -51,15 +51,15 @@ final class DamageWatch {
             guard let verdicts = verdicts(of: batch) else {
                 // Stop here, since each further batch might wait for the whole timeout.
                 refusedKeys.formUnion(batch)
-                return .refusing
+                return .refusesReads
             }
             for (key, verdict) in zip(batch, verdicts) where verdict != CheckedKeys.Verdict() {
                 if verdict == nil { refusedKeys.insert(key) } else { wrongKeys.insert(key) }
-                if state != .refusing { state = verdict == nil ? .refusing : .answeringWrongly }
+                if state != .refusesReads { state = verdict == nil ? .refusesReads : .returnsWrongValues }
             }
         }
         // Count the server as intact only once it has caught up, since it may forward reads to its peers while it repairs its copy.
-        return cluster.isCurrent(node) ? state : .refusing
+        return cluster.isCaughtUp(node) ? state : .refusesReads
     }
 
     /// Reads the keys, and returns a verdict for each, or nil for one that got an error. The result is nil if the whole request fails.

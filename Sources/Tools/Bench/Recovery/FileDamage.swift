@@ -17,7 +17,7 @@ package struct FileDamage {
 
     private static let blockBytes = 4096
     /// Length of the value prefix to search for. It is unique, and rarely spans two pages. No checked value is shorter.
-    private static let searchBytes = 20
+    private static let searchPrefixBytes = 20
 
     private let path: String
     /// The damaged bytes, by their offset.
@@ -32,7 +32,7 @@ package struct FileDamage {
             let start = offset - offset % Self.blockBytes
             switch kind {
             case .bit:
-                let last = min(offset + Self.searchBytes, present.count) - 1
+                let last = min(offset + Self.searchPrefixBytes, present.count) - 1
                 damagedBytes[offset] = Data(Array(present[offset..<last]) + [present[last] ^ 1])
             case .lostWrite: damagedBytes[start] = Self.block(of: earlier, at: start).prefix(present.count - start)
             }
@@ -48,7 +48,7 @@ package struct FileDamage {
 
     /// The files that hold a value, in the order of their names.
     package static func targets(holding value: [UInt8], in directory: String) throws -> [Target] {
-        let pattern = Data(value.prefix(searchBytes))
+        let pattern = Data(value.prefix(searchPrefixBytes))
         return try files(in: directory).compactMap { name in
             let bytes = try contents(of: "\(directory)/\(name)")
             var offsets: [Int] = []

@@ -11,7 +11,7 @@ package struct Recovery: ParsableArguments {
             guard driver.isDurable else { return self == .power }
             if driver is SentinelDriver { return self == .leader || self == .frozen }
             if self == .damage { return driver.name != EtcdDriver.Timers.decree.system }
-            return self == .frozen ? driver.failsOver : driver.endpoints.count > 1 || (self != .follower && self != .wiped)
+            return self == .frozen ? driver.supportsFailover : driver.endpoints.count > 1 || (self != .follower && self != .wiped)
         }
     }
 
@@ -76,8 +76,8 @@ package struct Recovery: ParsableArguments {
     package func run(on testbed: Testbed) throws -> FindingReport {
         try checkOptions()
         let plan = try RecoveryPlan(self, on: testbed)
-        for line in plan.omissions { testbed.say(line) }
-        try plan.userServer?.checkDirectory(on: testbed)
+        for line in plan.omissionNotes { testbed.say(line) }
+        try plan.userServer?.requireDataInDirectory(on: testbed)
         let relay = try distance.isEmpty ? nil : Relay.start(plan.drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
         defer { _ = try? relay?.stop() }
         return try measure(plan, on: testbed)
@@ -95,7 +95,7 @@ package struct Recovery: ParsableArguments {
                 // Only a failure of the first start aborts the run. A later one must not discard the results so far.
                 if report.isEmpty { _ = try cluster.get() }
                 let result = Result {
-                    let load = try CheckedFill.run(on: cluster.get(), keys: trial.keys, options: self, say: say)
+                    let load = try VerifiablePreload.run(on: cluster.get(), keys: trial.keys, options: self, say: say)
                     guard let damage else {
                         let run = try RecoveryRun(options: self, cluster: cluster.get(), load: load, say: say)
                         return try run.measure(trial.scenario, round: trial.round)
@@ -125,7 +125,7 @@ package struct Recovery: ParsableArguments {
         try require(
             [0, 1, 3].contains(distance.count) && distance.allSatisfy((0...2000).contains),
             "distance: one or three times, from 0ms to 2000ms")
-        try require(distance.isEmpty || systems.areDefault || systems.systems == ["decree"], "distance: only with --systems decree")
+        try require(distance.isEmpty || systems.isDefaultSelection || systems.systems == ["decree"], "distance: only with --systems decree")
         try require(distance.isEmpty || server.server == nil, "distance: not with --server")
     }
 }

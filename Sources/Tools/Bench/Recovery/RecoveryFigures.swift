@@ -31,9 +31,9 @@ package struct RecoveryFigures {
 
     /// A Markdown summary of the lost writes, and of Decree's recovery times relative to those of etcd with the same timers.
     package var markdown: String {
-        let shares: [[String]] = cases.compactMap { timed in
+        let shares: [[String]] = timedScenarios.compactMap { timed in
             let share = timed.times(of: "Decree").median / timed.times(of: EtcdDriver.Timers.decree.system).median
-            return share.isFinite ? [timed.title, Text.plain(share, digits: 2)] : nil
+            return share.isFinite ? [timed.title, Text.fixedPoint(share, digits: 2)] : nil
         }
         let all = Self.timed.flatMap { findings($0.scenario) }
         let losses = all.map(\.system).distinct.map { system in
@@ -58,7 +58,7 @@ package struct RecoveryFigures {
     }
 
     private func chart(_ title: String, shows: (Recovery.Scenario) -> Bool) -> BarChart {
-        let panels = cases.filter { shows($0.scenario) }.map { timed in
+        let panels = timedScenarios.filter { shows($0.scenario) }.map { timed in
             let bars: [BarChart.Bar] = timed.findings.map(\.system).distinct.compactMap { system in
                 let times = timed.times(of: system)
                 let name = timed.findings.first { $0.system == system }?.setup?.label ?? system
@@ -76,7 +76,7 @@ package struct RecoveryFigures {
     }
 
     /// The timed scenarios at each size. The control server is left out: it may lose writes, so its times are not comparable.
-    private var cases: [TimedScenario] {
+    private var timedScenarios: [TimedScenario] {
         Self.timed.flatMap { scenario, title, caption, figure in
             let all = findings(scenario).filter { $0.setup?.isControl != true }
             return all.map(\.variant).distinct.map { variant in

@@ -14,7 +14,7 @@ struct RecoveryPlan {
     private(set) var scenarios: [Recovery.Scenario] = []
     private(set) var drivers: [any SystemDriver] = []
     /// The lines that say what is left out, and why.
-    private(set) var omissions: [String] = []
+    private(set) var omissionNotes: [String] = []
 
     init(_ options: Recovery, on testbed: Testbed) throws {
         self.options = options
@@ -30,10 +30,10 @@ struct RecoveryPlan {
             "frozen needs failover, follower and wiped need replicas, "
             + "etcd-tuned has no damage, and valkey-sentinel has only leader and frozen"
         try require(unused != scenarios, "none of the systems can run these scenarios: \(reason)")
-        if !unused.isEmpty { omissions.append("None of the systems can run \(Text.list(unused.map(\.rawValue))): \(reason).") }
+        if !unused.isEmpty { omissionNotes.append("None of the systems can run \(Text.list(unused.map(\.rawValue))): \(reason).") }
         scenarios.removeAll(where: unused.contains)
         if scenarios.contains(.power), drivers.allSatisfy(\.isDurable) {
-            omissions.append("No control shows that the power cut works here: install Valkey or Redis for one.")
+            omissionNotes.append("No control shows that the power cut works here: install Valkey or Redis for one.")
         }
     }
 
@@ -56,7 +56,7 @@ struct RecoveryPlan {
             _ = try DiskSupervisor(delay: nil, directories: [testbed.directory])
         } catch let failure as BenchFailure where options.scenarios.isEmpty {
             scenarios.removeAll { $0 == .power }
-            omissions.append("The scenario power is left out: \(failure).")
+            omissionNotes.append("The scenario power is left out: \(failure).")
         }
     }
 
@@ -66,7 +66,7 @@ struct RecoveryPlan {
             let roundTrips = (0..<3).map { options.distance[$0 % options.distance.count] }
             return [DecreeDriver(program: testbed.program, port: named.port, roundTrips: roundTrips)]
         }
-        if named.areDefault {
+        if named.isDefaultSelection {
             guard userServer == nil else { return [] }
             named.systems = Systems.withFailoverVariants(options.quick ? ["decree", "etcd", "valkey"] : named.systems)
         }

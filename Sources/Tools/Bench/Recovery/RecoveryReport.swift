@@ -16,11 +16,11 @@ struct RecoveryReport {
 
     init(options: Recovery, plan: RecoveryPlan, testbed: Testbed) throws {
         drivers = plan.drivers
-        warnings = plan.omissions
+        warnings = plan.omissionNotes
         let machine = Machine(testbed: testbed)
         for driver in drivers { labels[driver.name] = try machine.label(driver) }
         let scenarios = plan.scenarios
-        let roundTrips = options.distance.map(Text.short).joined(separator: "/")
+        let roundTrips = options.distance.map(Text.compactNumber).joined(separator: "/")
         let legend: [String] =
             [
                 "checked writes: all that were acknowledged, also those of the fill and the probes. Each byte of a value is compared.",

@@ -33,8 +33,8 @@ final class RecoveryRun {
             switch scenario {
             case .all: try killAll() + [restartOne()]
             case .power: try cutPower()
-            case .leader, .frozen: try loseLeader(isFrozen: scenario == .frozen)
-            case .follower, .wiped: try loseFollower(isWiped: scenario == .wiped)
+            case .leader, .frozen: try measureLeaderLoss(isFrozen: scenario == .frozen)
+            case .follower, .wiped: try measureFollowerLoss(isWiped: scenario == .wiped)
             case .kills: try killAtRandom(seed: options.seed &+ UInt64(round))
             case .rolling: try restartInTurn()
             case .damage: preconditionFailure("a trial of damage has a plan for a DamageRun")
@@ -64,7 +64,7 @@ final class RecoveryRun {
             if control.completedCount == 0 { try stallSyncsUnderLoad(control) }
             recordEvent("cut")
             try cluster.cutPower()
-            control.preserveKeys()
+            control.stopOverwritingKeys()
             // Pause the load, so that the restart is timed without it, as in the scenario that kills all nodes.
             control.completedMax = 0
             recordEvent("started")
@@ -96,9 +96,9 @@ final class RecoveryRun {
         try cluster.startAll()
         let clients = try [Mix.set, .get].map { mix in
             // One client for each node retries quickly until it succeeds.
-            var probe = try sideLoad("ap", clients: load.endpoints.count)
+            var probe = try loadOnOtherKeys("ap", clients: load.endpoints.count)
             probe.mix = mix
-            probe.isChecked = mix == .set
+            probe.detectsLostWrites = mix == .set
             probe.pause = 0.002
             probe.seconds = 300
             return probe.start()
@@ -113,7 +113,7 @@ final class RecoveryRun {
     private func restartOne() throws -> Figure {
         try cluster.waitUntilWritable()
         let node = try cluster.follower()
-        try runShortLoad(sideLoad("aq", clients: load.clients)) { cluster.kill([node]) }
+        try runShortLoad(loadOnOtherKeys("aq", clients: load.clients)) { cluster.kill([node]) }
         let seconds = try Clock.time {
             try cluster.start(node)
             try cluster.waitUntilCurrent(node)
@@ -121,7 +121,7 @@ final class RecoveryRun {
         return Figure("one node", seconds, .seconds)
     }
 
-    private func loseLeader(isFrozen: Bool) throws -> [Figure] {
+    private func measureLeaderLoss(isFrozen: Bool) throws -> [Figure] {
         let outcome = try runOpenLoop { probe in
             Clock.sleep(3)
             let leader = try cluster.leader()
@@ -131,17 +131,17 @@ final class RecoveryRun {
                 recordEvent("continued")
             } else {
                 cluster.kill([leader])
-                if cluster.driver.failsOver { try waitForFailover(probe) }
+                if cluster.driver.supportsFailover { try waitForFailover(probe) }
                 recordEvent("started")
                 try cluster.start(leader)
             }
             Clock.sleep(4)
         }
         let before = outcome.result.timeline.filter { $0.at + load.interval < Clock.seconds(from: outcome.startedAt, to: events[0].moment) }
-        warning = Overload.warning(in: before, rate: options.rate, roundTrip: cluster.driver.longestRoundTrip)
-        let returned = cluster.driver.failsOver ? events[1].moment : .max
-        let pause = cluster.driver.failsOver ? [Figure("at its return", outage(after: returned), .seconds)] : []
-        return [Figure("outage", outage(after: events[0].moment, before: returned), .seconds)] + pause + [
+        warning = OverloadCheck.warning(in: before, rate: options.rate, roundTrip: cluster.driver.longestRoundTrip)
+        let returned = cluster.driver.supportsFailover ? events[1].moment : .max
+        let pause = cluster.driver.supportsFailover ? [Figure("at its return", outageSeconds(after: returned), .seconds)] : []
+        return [Figure("outage", outageSeconds(after: events[0].moment, before: returned), .seconds)] + pause + [
             Figure("longest latency", outcome.result.latency(\.max) / 1e6, .seconds), Figure("writes", outcome.result.count),
         ]
     }
@@ -153,13 +153,13 @@ final class RecoveryRun {
         try cluster.wait("a write without the leader", seconds: 60) { probe.completedCount > count }
     }
 
-    private func loseFollower(isWiped: Bool) throws -> [Figure] {
+    private func measureFollowerLoss(isWiped: Bool) throws -> [Figure] {
         var figures: [Figure] = []
         try run(load) { control in
             Clock.sleep(1)
             let undisturbed = control.rate { Clock.sleep(3) }
             let node = try cluster.follower()
-            let missed = try keepDown(node, isWiped: isWiped, control)
+            let missed = try killAndKeepDown(node, isWiped: isWiped, control)
             recordEvent("started")
             var meanwhile = 0.0
             func catchUp() throws {
@@ -182,12 +182,12 @@ final class RecoveryRun {
             caughtUpNode = node
             Clock.sleep(1)
         }
-        return figures + [Figure("longest outage", outage(after: events[1].moment), .seconds)]
+        return figures + [Figure("longest outage", outageSeconds(after: events[1].moment), .seconds)]
     }
 
     /// Kills a node, and keeps it down for a fixed time and number of writes, so that systems are comparable. Returns how many it missed.
-    private func keepDown(_ node: Int, isWiped: Bool, _ control: LoadControl) throws -> Int {
-        control.preserveKeys()
+    private func killAndKeepDown(_ node: Int, isWiped: Bool, _ control: LoadControl) throws -> Int {
+        control.stopOverwritingKeys()
         recordEvent("killed")
         cluster.kill([node])
         let before = control.completedCount
@@ -212,7 +212,7 @@ final class RecoveryRun {
     }
 
     private func costs(of node: Int) -> [Figure] {
-        let memory = Figure("memory", Usage([cluster.processes[node]?.identifier].compactMap(\.self)).peakMemory, .bytes)
+        let memory = Figure("memory", Usage([cluster.processes[node]?.processID].compactMap(\.self)).peakMemory, .bytes)
         guard let transport = (cluster.driver as? DecreeDriver)?.status(node)?.transport else { return [memory] }
         return [memory, Figure("received", transport.streamBytesReceived + transport.datagramBytesReceived, .bytes)]
     }
@@ -233,7 +233,7 @@ final class RecoveryRun {
         }
         return [
             Figure("kills", events.count), Figure("writes", outcome.result.perSecond, .perSecond),
-            Figure("longest outage", outage(), .seconds),
+            Figure("longest outage", outageSeconds(), .seconds),
         ]
     }
 
@@ -250,7 +250,7 @@ final class RecoveryRun {
         }.result
         return [
             Figure("p99", result.latency(\.p99) / 1e6, .seconds), Figure("longest latency", result.latency(\.max) / 1e6, .seconds),
-            Figure("longest outage", outage(), .seconds), Figure("writes", result.count),
+            Figure("longest outage", outageSeconds(), .seconds), Figure("writes", result.count),
         ]
     }
 
@@ -282,21 +282,21 @@ final class RecoveryRun {
     /// Runs `load` together with a probe that always has a free connection, and so notices when the system accepts writes again. The load's
     /// own clients may all be stuck on requests to a dead leader, in etcd for 7 s.
     private func runWithProbe(_ load: LoadSettings, during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
-        var probe = try sideLoad("ap", clients: 128)
+        var probe = try loadOnOtherKeys("ap", clients: 128)
         probe.timeout = 1 + 2 * cluster.driver.longestRoundTrip
         probe.rate = 100 / probe.timeout
         probe.pause = 0.2
         return try run(load) { control in
-            control.preserveKeys()
+            control.stopOverwritingKeys()
             try run(probe) { control in
-                control.preserveKeys()
+                control.stopOverwritingKeys()
                 try body(control)
             }
         }
     }
 
     /// A load on other keys of the same shard.
-    private func sideLoad(_ prefix: String, clients: Int) throws -> LoadSettings {
+    private func loadOnOtherKeys(_ prefix: String, clients: Int) throws -> LoadSettings {
         var side = load
         side.keys = try KeySpace(count: max(clients, min(load.keys.count, 100_000)), prefixes: [.init(prefix)])
         side.clients = clients
@@ -305,7 +305,7 @@ final class RecoveryRun {
     }
 
     /// The length of the outage, in seconds: the minimum, over all loads, of each load's longest time without an acknowledged write.
-    private func outage(after start: UInt64? = nil, before end: UInt64 = .max) -> Double {
+    private func outageSeconds(after start: UInt64? = nil, before end: UInt64 = .max) -> Double {
         outcomes.map { $0.longestGap(after: start, before: end) }.min() ?? 0
     }
 

@@ -6,7 +6,7 @@ struct Axis {
         case linear
         case logarithmic
         /// A scale for percentiles, on which each additional nine (90, 99, 99.9) takes the same space.
-        case nines
+        case percentileNines
     }
 
     let scale: Scale
@@ -28,7 +28,7 @@ struct Axis {
         case .logarithmic:
             low = pow(10, log10(max(least, 1e-9)).rounded(.down))
             high = max(low * 10, pow(10, log10(max(most, 1e-9)).rounded(.up)))
-        case .nines:
+        case .percentileNines:
             low = 0
             high = min(99.9999, max(90, finite.filter { $0 < 100 }.max() ?? 99))
         }
@@ -45,7 +45,7 @@ struct Axis {
         switch scale {
         case .linear: value
         case .logarithmic: log10(max(value, low))
-        case .nines: -log10(1 - min(value, high) / 100)
+        case .percentileNines: -log10(1 - min(value, high) / 100)
         }
     }
 
@@ -54,7 +54,7 @@ struct Axis {
         case .linear: linearTicks
         case .logarithmic:
             Array(stride(from: log10(low).rounded(), through: log10(high).rounded(), by: 1)).map { pow(10, $0) }
-        case .nines: [0, 50, 90, 99, 99.9, 99.99, 99.999].filter { $0 <= high }
+        case .percentileNines: [0, 50, 90, 99, 99.9, 99.99, 99.999].filter { $0 <= high }
         }
     }
 

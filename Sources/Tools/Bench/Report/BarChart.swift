@@ -22,7 +22,7 @@ package struct BarChart {
 
         var label: String { unit.text(values.median) }
         var range: [Double] { values + [tail].compactMap(\.self) }
-        var extent: [Double] { range + [bound].compactMap(\.self) }
+        var axisValues: [Double] { range + [bound].compactMap(\.self) }
     }
 
     package struct Panel {
@@ -120,7 +120,7 @@ package struct BarChart {
 
     /// Returns the SVG elements of a panel, and moves `top` below it.
     private func draw(_ panel: Panel, top: inout Double) -> [String] {
-        let axis = Axis((sharesScale ? panels.flatMap(\.bars) : panel.bars).flatMap(\.extent), .linear, label: Text.short)
+        let axis = Axis((sharesScale ? panels.flatMap(\.bars) : panel.bars).flatMap(\.axisValues), .linear, label: Text.compactNumber)
         let nameLength = panels.flatMap(\.bars).map(\.name.count).filter { $0 <= Self.inlineNameLengthMax }.max() ?? 0
         let origin = Self.margin + Double(nameLength) * Self.fontSize * Self.characterWidth + 10
         let right = Self.width - Self.margin
@@ -171,5 +171,5 @@ package struct BarChart {
         #"<text x="\#(number(x))" y="\#(number(y))" \#(attributes)>\#(HTML.escaped(text))</text>"#
     }
 
-    private static func number(_ position: Double) -> String { Text.plain(position, digits: 1) }
+    private static func number(_ position: Double) -> String { Text.fixedPoint(position, digits: 1) }
 }

@@ -11,21 +11,23 @@ package struct Figure: Encodable, Sendable {
             case .count: Text.number(Int(value.rounded()))
             case .average: Text.number(value)
             case .bytes: Text.bytes(value)
-            case .ratio, .percentile: Text.plain(value, digits: 2)
-            case .percent: Text.plain(value, digits: 1) + " %"
+            case .ratio, .percentile: Text.fixedPoint(value, digits: 2)
+            case .percent: Text.fixedPoint(value, digits: 1) + " %"
             }
         }
 
         /// Formats a value for an axis.
         func label(_ value: Double) -> String {
             switch self {
-            case .seconds: Text.short(value) + " s"
-            case .microseconds: Text.duration(value, digits: Text.short)
+            case .seconds: Text.compactNumber(value) + " s"
+            case .microseconds: Text.duration(value, digits: Text.compactNumber)
             case .perSecond:
-                value >= 1e6 ? Text.short(value / 1e6) + "M" : value >= 1000 ? Text.short(value / 1000) + "k" : Text.short(value)
-            case .count, .ratio, .average: Text.short(value)
+                value >= 1e6
+                    ? Text.compactNumber(value / 1e6) + "M"
+                    : value >= 1000 ? Text.compactNumber(value / 1000) + "k" : Text.compactNumber(value)
+            case .count, .ratio, .average: Text.compactNumber(value)
             case .bytes: Text.bytes(value)
-            case .percentile, .percent: Text.short(value) + " %"
+            case .percentile, .percent: Text.compactNumber(value) + " %"
             }
         }
     }
@@ -44,7 +46,7 @@ package struct Figure: Encodable, Sendable {
 
     /// Creates a figure that counts the missing keys, by reading back every key that `loads` preloaded.
     init(missingOf loads: [LoadSettings], say: @escaping (String) -> Void) throws {
-        let missing = try loads.map { try $0.filling(mix: .get).runFill(say: say).result.missing }
+        let missing = try loads.map { try $0.preloadSettings(mix: .get).runPreload(say: say).result.missing }
         self.init("missing keys", missing.reduce(0, +), allowed: 0...0)
     }
 }

@@ -14,7 +14,8 @@ package struct LoadReport {
 
     package static func progressLine(_ point: LoadResult.Point) -> String {
         let errors = point.errorsPerSecond > 0 ? "   errors \(Text.number(point.errorsPerSecond))/s" : ""
-        let phase = point.at < 0 ? "warming up " : "\(Text.plain(point.at, digits: 1)) s".padding(toLength: 11, withPad: " ", startingAt: 0)
+        let phase =
+            point.at < 0 ? "warming up " : "\(Text.fixedPoint(point.at, digits: 1)) s".padding(toLength: 11, withPad: " ", startingAt: 0)
         return "\(phase) \(Text.number(point.perSecond))/s   p50 \(Text.duration(point.p50))   p99 \(Text.duration(point.p99))"
             + "   longest \(Text.duration(point.max))\(errors)"
     }
@@ -48,7 +49,7 @@ package struct LoadReport {
             notes.append("\(Text.number(result.unsent)) operations found no free client until the end: they are in no figure above")
         }
         for gap in result.gaps.prefix(1) where gap.seconds >= 0.1 {
-            notes.append("longest time without a success: \(Text.seconds(gap.seconds)), at \(Text.plain(gap.at, digits: 1)) s")
+            notes.append("longest time without a success: \(Text.seconds(gap.seconds)), at \(Text.fixedPoint(gap.at, digits: 1)) s")
         }
         let generator = result.generator
         notes.append(

@@ -31,7 +31,7 @@ package struct Plot {
         let xs = series.flatMap { $0.points.map(\.x) }
         let ys = series.flatMap { $0.points.map(\.y) }
         switch x {
-        case .percentile: xAxis = Axis(xs, .nines, label: x.label)
+        case .percentile: xAxis = Axis(xs, .percentileNines, label: x.label)
         case .count: xAxis = Axis(xs, .logarithmic, label: x.label)
         default: xAxis = Axis(xs, .linear, label: x.label, floor: xs.min(), ceiling: xs.max())
         }
@@ -106,5 +106,5 @@ package struct Plot {
         return (paths + dots).joined(separator: "\n") + "\n"
     }
 
-    private static func text(_ position: Double) -> String { Text.plain(position, digits: 1) }
+    private static func text(_ position: Double) -> String { Text.fixedPoint(position, digits: 1) }
 }

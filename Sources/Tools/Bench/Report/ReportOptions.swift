@@ -41,7 +41,7 @@ package struct ReportOptions: ParsableArguments {
                 save(because: "the benchmark is still running, or was interrupted")
             }
         } catch {
-            if latest != nil || (error as? BenchFailure)?.isUsage != true { save(because: "\(error)") }
+            if latest != nil || (error as? BenchFailure)?.isUsageError != true { save(because: "\(error)") }
             throw error
         }
     }

@@ -4,11 +4,11 @@ package enum Text {
     /// Formats a number with three significant digits, or from 1,000 on with thousands separators.
     package static func number(_ value: Double) -> String {
         let size = abs(value)
-        guard size < 1000 else { return grouped(value) }
-        return plain(value, digits: size >= 100 || size == 0 ? 0 : size >= 10 ? 1 : size >= 1 ? 2 : 3)
+        guard size < 1000 else { return withThousandsSeparators(value) }
+        return fixedPoint(value, digits: size >= 100 || size == 0 ? 0 : size >= 10 ? 1 : size >= 1 ? 2 : 3)
     }
 
-    package static func number(_ value: Int) -> String { grouped(Double(value)) }
+    package static func number(_ value: Int) -> String { withThousandsSeparators(Double(value)) }
 
     /// Formats microseconds as `85.3 µs`, `12.4 ms` or `3.01 s`.
     package static func duration(_ microseconds: Double, digits: (Double) -> String = number) -> String {
@@ -32,7 +32,7 @@ package enum Text {
     }
 
     /// Formats a number without trailing zeros, for labels on an axis.
-    package static func short(_ value: Double) -> String { String(format: "%.6g", value == 0 ? 0 : value) }
+    package static func compactNumber(_ value: Double) -> String { String(format: "%.6g", value == 0 ? 0 : value) }
 
     /// Counts of errors by their code, most frequent first.
     package static func errors(_ counts: [String: Int]) -> String {
@@ -40,9 +40,9 @@ package enum Text {
     }
 
     /// Formats a number with a fixed number of digits after the decimal point.
-    package static func plain(_ value: Double, digits: Int) -> String { String(format: "%.\(digits)f", value) }
+    package static func fixedPoint(_ value: Double, digits: Int) -> String { String(format: "%.\(digits)f", value) }
 
-    private static func grouped(_ value: Double) -> String {
+    private static func withThousandsSeparators(_ value: Double) -> String {
         let digits = String(Int(value.rounded().magnitude))
         var text = ""
         for (index, digit) in digits.enumerated() {

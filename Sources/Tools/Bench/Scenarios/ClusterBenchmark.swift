@@ -100,7 +100,7 @@ package struct ClusterBenchmark: ParsableArguments {
         case .loops: try scaling.measureEventLoops(size)
         case .machines: try MachinesScenario(options: self, testbed: testbed, driver: driver, record: record).run(nodes: size)
         case .idle: try scaling.measureIdleShards(shards: size)
-        case .datacenter: try scaling.datacenterLoss(nodes: size)
+        case .datacenter: try scaling.measureDatacenterLoss(nodes: size)
         case .large: try LargeScenario(testbed: testbed, driver: driver, count: size, record: record).run(types: types)
         case .overwrites: try storage.measureOverwrites(size)
         case .reader: try storage.measureLongReaders(seconds: Double(size))

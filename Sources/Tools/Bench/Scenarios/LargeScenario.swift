@@ -55,7 +55,7 @@ struct LargeScenario {
         other.rate = 100
         other.timeout = 60
         let rounds = driver.promisedRounds(of: "shard1")
-        Usage.resetPeakMemory(of: cluster.processes.values.map(\.identifier))
+        Usage.resetPeakMemory(of: cluster.processes.values.map(\.processID))
         var seconds: Double = 0
         var bytes = 0
         let result: LoadResult = try other.run { control in

@@ -29,8 +29,8 @@ package struct MachinesScenario {
 
     func run(nodes count: Int) throws {
         let share = share(ofEach: count)
-        let three = try filledCluster(nodes: 3, port: driver.port, share: share)
-        let all = try filledCluster(nodes: count, port: driver.port + Self.baselinePortCount, share: share)
+        let three = try preloadedCluster(nodes: 3, port: driver.port, share: share)
+        let all = try preloadedCluster(nodes: count, port: driver.port + Self.baselinePortCount, share: share)
         for load in Self.loads {
             // The clusters take turns, so that a change in this machine's speed is not mistaken for a gain.
             let turns = try (0..<Self.runCount).map { (try measure(load, on: three, run: $0), try measure(load, on: all, run: $0)) }
@@ -59,9 +59,9 @@ package struct MachinesScenario {
     }
 
     /// Starts a cluster, and preloads its keys. Each group of three nodes has two shards, which the group's first two nodes lead.
-    private func filledCluster(nodes: Int, port: Int, share: Double?) throws -> Cluster {
+    private func preloadedCluster(nodes: Int, port: Int, share: Double?) throws -> Cluster {
         func leader(of shard: Int) -> Int { shard / 2 * 3 + shard % 2 }
-        var driver: DecreeDriver = driver.sharded(count: nodes / 3 * 2) { shard in
+        var driver: DecreeDriver = driver.withShards(count: nodes / 3 * 2) { shard in
             "leader: dc\(leader(of: shard) + 1), nodes: [\((1...3).map { "dc\(shard / 2 * 3 + $0)" }.joined(separator: ", "))]"
         }
         driver.nodeCount = nodes
@@ -73,7 +73,7 @@ package struct MachinesScenario {
             return cluster.nodes.allSatisfy { driver.status($0) != nil }
                 && driver.shards.indices.allSatisfy { driver.leader(of: "shard\($0 + 1)") == leader(of: $0) }
         }
-        try driver.load(keySpace(of: cluster)).filling().runFill(say: testbed.say)
+        try driver.load(keySpace(of: cluster)).preloadSettings().runPreload(say: testbed.say)
         if let share {
             // Otherwise a node would spend its CPU quota on the deferred disk writes of preloading during the first measurements.
             cluster.waitForDeferredWrites()
@@ -89,7 +89,7 @@ package struct MachinesScenario {
     /// Runs the load once. Each node has its own load generator, whose clients use the keys of all shards.
     private func measure(_ load: Load, on cluster: Cluster, run: Int) throws -> Run {
         let keys = try keySpace(of: cluster)
-        let ids = cluster.processes.values.map(\.identifier)
+        let ids = cluster.processes.values.map(\.processID)
         let before = ids.map { Usage([$0]).cpu }
         let generators: [Background<LoadOutcome>] = cluster.nodes.map { node in
             var settings = cluster.driver.load(keys, at: node)

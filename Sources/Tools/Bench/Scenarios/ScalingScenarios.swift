@@ -8,18 +8,18 @@ struct ScalingScenarios {
     let driver: DecreeDriver
     let record: RecordRow
 
-    private func filledLoad(_ cluster: Cluster, keys: Int, shards: Int, valueSize: Int = 256) throws -> LoadSettings {
+    private func preloadedLoad(_ cluster: Cluster, keys: Int, shards: Int, valueSize: Int = 256) throws -> LoadSettings {
         var load = cluster.driver.load(try KeySpace(count: keys, prefixes: DecreeDriver.prefixes(ofShards: shards)), at: 0)
         load.valueSize = valueSize
         load.seconds = options.seconds
         load.timeout = 60
-        try load.filling().runFill(say: testbed.say)
+        try load.preloadSettings().runPreload(say: testbed.say)
         return load
     }
 
     func measureWrites(keys: Int, clients: Int = 64, valueSize: Int = 256, shards: Int = 1) throws {
-        let cluster = try testbed.start(driver.sharded(count: shards) { _ in "leader: dc1" })
-        var load = try filledLoad(cluster, keys: keys, shards: shards, valueSize: valueSize)
+        let cluster = try testbed.start(driver.withShards(count: shards) { _ in "leader: dc1" })
+        var load = try preloadedLoad(cluster, keys: keys, shards: shards, valueSize: valueSize)
         load.clients = clients
         record(driver.name, try cluster.measure(load.run))
     }
@@ -28,15 +28,15 @@ struct ScalingScenarios {
     func measureEventLoops(_ count: Int) throws {
         var withOneLoop: [Mix: Double] = [:]
         for loops in [1, count] {
-            var driver = driver.sharded(count: count) { _ in "leader: dc1" }
+            var driver = driver.withShards(count: count) { _ in "leader: dc1" }
             driver.nodeCount = 1
             driver.options = ["--event-loops", "\(loops)"]
             let cluster = try testbed.start(driver)
-            var load = try filledLoad(cluster, keys: min(options.keys, 10_000), shards: count)
+            var load = try preloadedLoad(cluster, keys: min(options.keys, 10_000), shards: count)
             for mix in [Mix.set, .get] {
                 load.mix = mix
                 load.clients = 256
-                func loopTimes() -> [Double] { cluster.processes.values.flatMap { Usage.eventLoops(of: $0.identifier) } }
+                func loopTimes() -> [Double] { cluster.processes.values.flatMap { Usage.eventLoops(of: $0.processID) } }
                 let cpu = cluster.usage.cpu
                 let before = loopTimes()
                 let outcome = try load.run()
@@ -55,7 +55,7 @@ struct ScalingScenarios {
 
     /// Measures a cluster with `count` mostly idle shards. Each node leads a third of them, and only ten get writes.
     func measureIdleShards(shards count: Int) throws {
-        let driver = driver.sharded(count: count) { "leader: dc\($0 % 3 + 1)" }
+        let driver = driver.withShards(count: count) { "leader: dc\($0 % 3 + 1)" }
         let cluster = try Cluster(driver, on: testbed)
         let all = (1...count).map { "shard\($0)" }
         // Elections are read from the logs, because polling the status of so many shards would keep the nodes busy.
@@ -85,7 +85,7 @@ struct ScalingScenarios {
         figures += [
             Figure("idle node, % of a core", (usage.cpu - cpu) / 3 / options.rest / 1e4, .ratio), Figure("threads", usage.threads, .ratio),
             Figure("memory", usage.memory, .bytes), Figure("elections", elections().joined().count - elected),
-            Figure("ten shards", try filledLoad(cluster, keys: options.keys, shards: 10).run().result.perSecond, .perSecond),
+            Figure("ten shards", try preloadedLoad(cluster, keys: options.keys, shards: 10).run().result.perSecond, .perSecond),
         ]
         // Wait until the shards are idle again.
         Clock.sleep(min(12, options.rest))
@@ -96,9 +96,9 @@ struct ScalingScenarios {
     }
 
     /// Times writes to every shard after the first start, and after the loss of a datacenter.
-    func datacenterLoss(nodes count: Int) throws {
+    func measureDatacenterLoss(nodes count: Int) throws {
         let shards = min(200, 10 * count, max(2, options.keys / 5))
-        var driver = driver.sharded(count: shards) { _ in "replicas: 3" }
+        var driver = driver.withShards(count: shards) { _ in "replicas: 3" }
         driver.nodeCount = count
         let cluster = try Cluster(driver, on: testbed)
         // Give the two loads different key sizes, so that they share no keys.
@@ -107,7 +107,7 @@ struct ScalingScenarios {
         }
         func time(_ load: LoadSettings, after event: () throws -> Void) throws -> Double {
             let start = Clock.now()
-            let fill = load.filling()
+            let fill = load.preloadSettings()
             try event()
             _ = try fill.run { control in try cluster.wait("a write to each shard") { control.completedCount >= fill.keys.count } }
             let seconds = Clock.seconds(Clock.now() - start)

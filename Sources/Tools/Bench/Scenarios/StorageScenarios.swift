@@ -13,7 +13,7 @@ struct StorageScenarios {
     let record: RecordRow
 
     /// Returns the total size of each kind of file, on the node where that total is largest.
-    private func files(_ cluster: Cluster) -> [Figure] {
+    private func fileSizeFigures(_ cluster: Cluster) -> [Figure] {
         var sizes = [[Double]](repeating: cluster.nodes.map { _ in 0 }, count: 5)
         for node in cluster.processes.keys {
             for case let path as String in FileManager.default.enumerator(atPath: cluster.dataDirectory(node))?.allObjects ?? [] {
@@ -32,7 +32,7 @@ struct StorageScenarios {
     /// extra client without pipelining.
     private func measurePhase(_ cluster: Cluster, until isOver: (Int) -> Bool) throws -> Measurement {
         var load = driver.load(try KeySpace(count: options.keys), at: 0)
-        var largest = files(cluster)
+        var largest = fileSizeFigures(cluster)
         var probe = load
         load.clients = 2
         load.pipeline = 128
@@ -43,19 +43,19 @@ struct StorageScenarios {
             full = try load.run { control in
                 try cluster.wait("the writes", seconds: 86_400) {
                     Clock.sleep(0.25)
-                    largest = zip(largest, files(cluster)).map { $0.value > $1.value ? $0 : $1 }
+                    largest = zip(largest, fileSizeFigures(cluster)).map { $0.value > $1.value ? $0 : $1 }
                     return isOver(control.completedCount)
                 }
             }
         }
         var costs = [Figure("throughput", full?.result.perSecond ?? 0, .perSecond), Figure("memory", cluster.usage.peakMemory, .bytes)]
-        costs += cluster.deviceCosts(since: countsBefore, operations: full?.completed ?? 0)
+        costs += cluster.deviceIOFigures(since: countsBefore, operations: full?.completed ?? 0)
         return Measurement(largest + costs + probed.result.latencyFigures, errors: full?.result.errors ?? [:])
     }
 
     private func measurePhase(_ cluster: Cluster, seconds: Double) throws -> Measurement {
         let end = Deadline(seconds)
-        return try measurePhase(cluster) { _ in end.isPast }
+        return try measurePhase(cluster) { _ in end.hasPassed }
     }
 
     func measureOverwrites(_ count: Int) throws {
@@ -73,7 +73,7 @@ struct StorageScenarios {
             record("\(name) third", row)
         }
         Clock.sleep(options.rest)
-        record("at rest", Measurement(files(cluster)))
+        record("at rest", Measurement(fileSizeFigures(cluster)))
     }
 
     func measureLongReaders(seconds: Double) throws {
@@ -114,14 +114,14 @@ struct StorageScenarios {
     private func fill(megabytes: Int) throws -> LoadSettings {
         var load = driver.load(try keys(megabytes * 250, size: 16), at: 1)
         load.valueSize = 4000
-        try load.filling().runFill(say: testbed.say)
+        try load.preloadSettings().runPreload(say: testbed.say)
         return load
     }
 
     /// Runs a fixed-rate load during `body`, in which lost writes can be detected. Each `phase` has its own keys.
     private func checkedLoad(phase: Int, during body: () throws -> Void) throws -> LoadOutcome {
         var load = driver.load(try keys(1000, size: 20 + phase))
-        load.isChecked = true
+        load.detectsLostWrites = true
         load.rate = options.rate
         load.timeout = 15
         return try load.run { _ in try body() }
@@ -135,7 +135,7 @@ struct StorageScenarios {
         let result = try checkedLoad(phase: 0) {
             try cluster.run(["backup", "--endpoint", "\(driver.endpoints[2])", "--out", out]) { command in
                 try cluster.wait("the backup", seconds: 7200) {
-                    memory = max(memory, Usage([command.identifier]).peakMemory)
+                    memory = max(memory, Usage([command.processID]).peakMemory)
                     return command.poll() != nil
                 }
             }
@@ -162,11 +162,11 @@ struct StorageScenarios {
         var next = DecreeDriver(program: driver.program, port: driver.port)
         let cluster = try testbed.start(next)
         let data = try fill(megabytes: megabytes)
-        func sizes() -> [Figure] { files(cluster) + [Figure("memory", cluster.usage.memory, .bytes)] }
+        func sizes() -> [Figure] { fileSizeFigures(cluster) + [Figure("memory", cluster.usage.memory, .bytes)] }
         let phases = try (0..<3).map { phase in
             let outcome = try checkedLoad(phase: phase) {
                 guard phase == 1 else { return Clock.sleep(options.seconds) }
-                if grows { return try grow(cluster, next) }
+                if grows { return try addNodes(cluster, next) }
                 next.shards = [#"keys: "a..ac", leader: dc1"#, next.shards[1], #"keys: "ac..b", from: shard1"#]
                 try apply(next, to: cluster, kills: 0)
             }
@@ -180,13 +180,13 @@ struct StorageScenarios {
         }
         // Write more keys: the logs drop the moved rows once the tables are durable, but only later writes overwrite that space.
         for count in [4 * options.keys, options.keys / 2 + 1] {
-            try driver.load(keys(count, size: 24), at: 1).filling(valueSize: 1).runFill(say: testbed.say)
+            try driver.load(keys(count, size: 24), at: 1).preloadSettings(valueSize: 1).runPreload(say: testbed.say)
             Clock.sleep(options.rest)
         }
         record("after small writes", Measurement(sizes() + [try Figure(missingOf: [data], say: testbed.say)]))
     }
 
-    private func grow(_ cluster: Cluster, _ first: DecreeDriver) throws {
+    private func addNodes(_ cluster: Cluster, _ first: DecreeDriver) throws {
         var next = first
         next.nodeCount = 6
         next.shards = [

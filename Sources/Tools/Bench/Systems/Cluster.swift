@@ -28,7 +28,7 @@ package final class Cluster {
     /// Creates an empty directory for the servers; `deinit` removes it. Throws an error if something already listens on one of the ports,
     /// because the benchmark would then fill and measure that server instead.
     init(_ driver: any SystemDriver, on testbed: Testbed, mayLosePower: Bool = false) throws {
-        for endpoint in driver.endpoints { try Self.requireFree(endpoint, for: driver) }
+        for endpoint in driver.endpoints { try Self.requireFreePort(endpoint, for: driver) }
         self.driver = driver
         syncDelay = testbed.syncDelay
         say = testbed.say
@@ -50,7 +50,7 @@ package final class Cluster {
 
     var nodes: Range<Int> { driver.endpoints.indices }
     var processes: [Int: ChildProcess] { servers.processes }
-    var usage: Usage { Usage(processes.values.map(\.identifier)) }
+    var usage: Usage { Usage(processes.values.map(\.processID)) }
     var hasEndedNode: Bool { processes.values.contains { $0.poll() != nil } }
     func dataDirectory(_ node: Int) -> String { "\(directory)/data\(node + 1)" }
     func logPath(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
@@ -60,17 +60,17 @@ package final class Cluster {
         guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
         }
-        let words = Self.killOnExitPrefix + (memoryGroups?[node].launcher ?? []) + driver.command(node, directory)
+        let words = Self.killOnExitPrefix + (memoryGroups?[node].launchPrefix ?? []) + driver.command(node, directory)
         _ = try launch { [servers, log = logPath(node)] in try servers.start(node, words, log: log) }
     }
 
     func startMonitor(_ words: [String], at endpoint: Endpoint) throws {
-        try Self.requireFree(endpoint, for: driver)
+        try Self.requireFreePort(endpoint, for: driver)
         monitors.append(
             try launch { [directory] in try ChildProcess(Self.killOnExitPrefix + words, standardError: "\(directory)/monitors.log") })
     }
 
-    private static func requireFree(_ endpoint: Endpoint, for driver: any SystemDriver) throws(BenchFailure) {
+    private static func requireFreePort(_ endpoint: Endpoint, for driver: any SystemDriver) throws(BenchFailure) {
         guard (try? Server(endpoint, driver.wireProtocol, timeout: 1)) != nil else { return }
         throw BenchFailure("\(endpoint), for \(driver.name), is in use: stop what listens there, or name other ports with --port")
     }
@@ -85,7 +85,7 @@ package final class Cluster {
 
     func kill(_ nodes: some Sequence<Int>) {
         let killed = Array(nodes)
-        let descendants = Descendants(of: killed.compactMap { processes[$0] })
+        let descendants = DescendantProcesses(of: killed.compactMap { processes[$0] })
         descendants.signal(SIGKILL)
         servers.remove(killed)
         descendants.wait(seconds: 30)
@@ -103,7 +103,7 @@ package final class Cluster {
         for process in processes.values {
             let group = try ControlGroup(.cpu(share: share))
             cpuGroups.append(group)
-            try group.add(process.identifier)
+            try group.add(process.processID)
         }
     }
 
@@ -116,7 +116,7 @@ package final class Cluster {
 
     /// Ends a node with SIGTERM. Kills it if it is still running after 15 seconds.
     func stop(_ node: Int) {
-        let descendants = Descendants(of: [processes[node]].compactMap(\.self))
+        let descendants = DescendantProcesses(of: [processes[node]].compactMap(\.self))
         descendants.signal(SIGTERM)
         servers.stop([node], seconds: 15)
         descendants.wait(seconds: 15)
@@ -164,9 +164,9 @@ package final class Cluster {
             } catch let failure as BenchFailure where !failure.isPermanent {
                 refusal = "\(failure)"
             }
-            if silence?.isPast == true {
+            if silence?.hasPassed == true {
                 silence = nil
-                say("\(driver.name) takes no write yet, and gets up to \(Text.short(secondsMax)) s: \(refusal)")
+                say("\(driver.name) takes no write yet, and gets up to \(Text.compactNumber(secondsMax)) s: \(refusal)")
             }
             return false
         }
@@ -180,11 +180,11 @@ package final class Cluster {
     }
 
     func waitUntilCurrent(_ node: Int) throws {
-        try wait("node \(node + 1) to be current", seconds: subcommand == nil ? 300 : 3600) { isCurrent(node) }
+        try wait("node \(node + 1) to be current", seconds: subcommand == nil ? 300 : 3600) { isCaughtUp(node) }
     }
 
     /// Whether a node has everything that the leader had a moment ago.
-    func isCurrent(_ node: Int) -> Bool {
+    func isCaughtUp(_ node: Int) -> Bool {
         guard let leader = driver.leader(), let goal = driver.position(leader) else { return false }
         if node == leader { return true }
         Clock.sleep(0.02 + driver.longestRoundTrip)
@@ -223,7 +223,7 @@ package final class Cluster {
     // Measuring
 
     /// Returns the device's I/O per operation. Empty if that is unknown.
-    func deviceCosts(since before: BlockDevice.Counts?, operations: Int) -> [Figure] {
+    func deviceIOFigures(since before: BlockDevice.Counts?, operations: Int) -> [Figure] {
         before.flatMap { device?.countsAfterSync()?.figures(since: $0, operations: operations) } ?? []
     }
 
@@ -248,7 +248,7 @@ package final class Cluster {
         let result = outcome.result
         let count = Double(max(1, outcome.completed))
         var costs = [Figure("CPU per operation", (after.cpu - before.cpu) / count, .microseconds)]
-        costs += deviceCosts(since: countsBefore, operations: outcome.completed)
+        costs += deviceIOFigures(since: countsBefore, operations: outcome.completed)
         costs += [
             Figure("memory", after.peakMemory, .bytes), Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),
         ]

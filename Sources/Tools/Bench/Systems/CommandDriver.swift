@@ -12,7 +12,7 @@ struct CommandDriver: SystemDriver {
     let recovery = "There is no failover: the benchmark restarts the server at once, from its own files."
     let failoverLabel: String? = nil
     /// Nil, so that the program is not run with `--version`, which an unknown program might misinterpret.
-    let product: String? = nil
+    let productName: String? = nil
     let mustDetectDamage = true
 
     /// Returns the experiment's control: a server that syncs only once a second, so that a power cut must lose writes. Nil if neither
@@ -44,7 +44,7 @@ struct CommandDriver: SystemDriver {
     func position(_ node: Int) -> UInt64? { (try? Server.check(endpoints)).map { 0 } }
 
     /// Throws if a key survives wiping the data directory. Such a server keeps its files elsewhere, out of reach of the simulated faults.
-    func checkDirectory(on testbed: Testbed) throws {
+    func requireDataInDirectory(on testbed: Testbed) throws {
         let cluster = try testbed.start(self)
         let key = "a-\(UUID().uuidString)"
         try Server(endpoints[0], timeout: 15).set(key, "1")

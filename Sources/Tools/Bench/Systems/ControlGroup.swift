@@ -9,7 +9,7 @@ package final class ControlGroup {
         case cpu(share: Double)
 
         /// The CPU time that a server gets per period. A larger slice would make it pause so long that its peers elect a new leader.
-        private static let sliceMicroseconds = 2000
+        private static let cpuSliceMicroseconds = 2000
 
         fileprivate var controller: Substring { if case .memory = self { "memory" } else { "cpu" } }
 
@@ -22,7 +22,7 @@ package final class ControlGroup {
             switch self {
             case .memory(let bytes): return (parent, own == nil ? ["memory.max": "\(bytes)"] : ["memory.limit_in_bytes": "\(bytes)"])
             case .cpu(let share):
-                let (slice, period) = (Self.sliceMicroseconds, Int((Double(Self.sliceMicroseconds) / share).rounded()))
+                let (slice, period) = (Self.cpuSliceMicroseconds, Int((Double(Self.cpuSliceMicroseconds) / share).rounded()))
                 if own == nil { return (parent, ["cpu.max": "\(slice) \(period)"]) }
                 return (parent, ["cpu.cfs_period_us": "\(period)", "cpu.cfs_quota_us": "\(slice)"])
             }
@@ -46,7 +46,7 @@ package final class ControlGroup {
     deinit { rmdir(path) }
 
     /// A command prefix that starts a server in this cgroup. A node reads its memory limit at startup, so it can't be moved here later.
-    var launcher: [String] { ["/bin/sh", "-c", #"echo $$ > "$0" && exec "$@""#, "\(path)/cgroup.procs"] }
+    var launchPrefix: [String] { ["/bin/sh", "-c", #"echo $$ > "$0" && exec "$@""#, "\(path)/cgroup.procs"] }
 
     func add(_ process: Int32) throws(BenchFailure) {
         guard set("cgroup.procs", to: "\(process)") else { throw BenchFailure("can't move a server into \(path): \(Socket.lastError)") }

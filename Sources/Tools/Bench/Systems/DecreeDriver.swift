@@ -61,7 +61,7 @@ struct DecreeDriver: SystemDriver {
     }
 
     /// Returns a copy of this driver with `count` shards, each with its own key prefix. For a `count` of 1, the shards are unchanged.
-    func sharded(count: Int, _ fields: (_ shard: Int) -> String) -> DecreeDriver {
+    func withShards(count: Int, _ fields: (_ shard: Int) -> String) -> DecreeDriver {
         var driver = self
         if count > 1 { driver.shards = Self.prefixes(ofShards: count).enumerated().map { "keys: \"\($1.text)*\", \(fields($0))" } }
         return driver

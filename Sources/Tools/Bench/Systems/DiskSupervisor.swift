@@ -15,7 +15,7 @@ package final class DiskSupervisor {
         /// The sum of the syncs' delays, including any time by which the supervisor was late.
         var nanoseconds: UInt64 = 0
         /// The most syncs that have waited at the same time.
-        package var concurrentMax: Int = 0
+        package var peakWaitingSyncs: Int = 0
     }
 
     private final class Shared: Sendable {
@@ -93,7 +93,7 @@ package final class DiskSupervisor {
             guard poller.wait(nanoseconds: due - min(due, Clock.now())) > 0, receive_call(listener, &call) == 0 else { continue }
             if call.is_sync {
                 waiting.append((call, Clock.now()))
-                shared.totals.withLock { $0.concurrentMax = max($0.concurrentMax, waiting.count) }
+                shared.totals.withLock { $0.peakWaitingSyncs = max($0.peakWaitingSyncs, waiting.count) }
             } else {
                 shared.files.withLock { $0.file(at: call.procPath)?.saveSyncedBytes(from: call.start, count: Int(call.length)) }
                 release_call(listener, call.id)
@@ -117,10 +117,10 @@ private final class Launcher {
     private final class Inbox: Sendable {
         let job = Mutex<(@Sendable () -> Void)?>(nil)
         /// Wakes the thread to run `job`. If it is signalled without a job, the thread exits.
-        let posted = DispatchSemaphore(value: 0)
+        let jobPosted = DispatchSemaphore(value: 0)
 
         func next() -> (@Sendable () -> Void)? {
-            posted.wait()
+            jobPosted.wait()
             return job.withLock { $0.take() }
         }
     }
@@ -134,14 +134,14 @@ private final class Launcher {
     }
 
     deinit {
-        inbox.posted.signal()
+        inbox.jobPosted.signal()
     }
 
     func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value {
         let job = Background<Value>(
             on: { work in
                 inbox.job.withLock { $0 = work }
-                inbox.posted.signal()
+                inbox.jobPosted.signal()
             }, { _ in try body() })
         return try job.result()
     }

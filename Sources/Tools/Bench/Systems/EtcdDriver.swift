@@ -14,7 +14,7 @@ struct EtcdDriver: SystemDriver {
         var arguments: [String] { ["--heartbeat-interval", "\(heartbeatMilliseconds)", "--election-timeout", "\(electionMilliseconds)"] }
     }
 
-    let product: String? = "etcd"
+    let productName: String? = "etcd"
     let guaranteeNote: String =
         "A write is synced on two of three members before it is answered (Raft). Reads are linearizable. Clients use the HTTP/JSON "
         + "gateway, which costs more than gRPC."
@@ -31,7 +31,7 @@ struct EtcdDriver: SystemDriver {
     }
 
     var name: String { timers.system }
-    var failoverLabel: String? { "timeout " + Text.duration(Double(timers.electionMilliseconds) * 1000, digits: Text.short) }
+    var failoverLabel: String? { "timeout " + Text.duration(Double(timers.electionMilliseconds) * 1000, digits: Text.compactNumber) }
     var endpoints: [Endpoint] { (0..<3).map { Endpoint(port: port + $0) } }
 
     private func peerURL(_ node: Int) -> String { "http://127.0.0.1:\(port + 10 + node)" }

@@ -18,7 +18,8 @@ package struct Machine {
         let system = ProcessInfo.processInfo
         let model = text(ofFile: "/proc/cpuinfo").firstMatch(of: /model name\s*: (.+)/).map { " (\($0.1))" } ?? ""
         let kernel = system.operatingSystemVersion
-        let programs = try drivers.map { driver in try driver.product.map { "\($0) \(try version(of: driver.program))" } ?? driver.name }
+        let programs = try drivers.map { driver in try driver.productName.map { "\($0) \(try version(of: driver.program))" } ?? driver.name
+        }
         return "\(Text.list(programs.distinct)) on one machine: \(system.activeProcessorCount) cores\(model), "
             + "\(Text.bytes(Double(system.physicalMemory))) of memory, Linux \(kernel.majorVersion).\(kernel.minorVersion), "
             + "and a disk that syncs in \(Text.seconds(try syncSeconds()))."
@@ -27,7 +28,7 @@ package struct Machine {
 
     /// The text beside a system's bars, such as `etcd 3.4, timeout 1 s`.
     func label(_ driver: any SystemDriver) throws -> String {
-        let release = try driver.product.map { "\($0) \(try version(of: driver.program).replacing(/\.\d+$/, with: ""))" }
+        let release = try driver.productName.map { "\($0) \(try version(of: driver.program).replacing(/\.\d+$/, with: ""))" }
         return "\(release ?? driver.name), \(driver.failoverLabel ?? "no failover")"
     }
 

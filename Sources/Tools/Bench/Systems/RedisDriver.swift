@@ -17,7 +17,7 @@ struct RedisDriver: SystemDriver {
 
     private var isSingleServer: Bool { kind == .redis }
     var endpoints: [Endpoint] { (0..<(isSingleServer ? 1 : 3)).map { Endpoint(port: port + $0) } }
-    var replicaWait: ReplicaWait? { ReplicaWait(replicas: isSingleServer ? 0 : 1, isSynced: kind == .valkey) }
+    var replicaWait: ReplicaWait? { ReplicaWait(replicas: isSingleServer ? 0 : 1, waitsForSync: kind == .valkey) }
 
     var name: String {
         switch kind {

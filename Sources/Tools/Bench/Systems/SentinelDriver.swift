@@ -6,8 +6,8 @@ struct SentinelDriver: SystemDriver {
     private static let timeoutMilliseconds = 1200
 
     let name = "Valkey, Sentinel"
-    let product: String? = "Valkey"
-    let failoverLabel: String? = "Sentinel, timeout \(Text.short(Double(timeoutMilliseconds) / 1000)) s"
+    let productName: String? = "Valkey"
+    let failoverLabel: String? = "Sentinel, timeout \(Text.compactNumber(Double(timeoutMilliseconds) / 1000)) s"
     let recovery =
         "Three Sentinels, which stay up, promote a replica (down-after-milliseconds \(timeoutMilliseconds); the default is 30 s). "
         + "Clients ask a Sentinel for the primary every 10 ms. Writes then wait until the other replica follows the new primary."

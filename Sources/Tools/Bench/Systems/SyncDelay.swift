@@ -14,5 +14,5 @@ package struct SyncDelay: Hashable, Sendable, CustomStringConvertible {
     /// The value of `--sync-delay`.
     package var argument: String { description.replacing(" ", with: "").replacing("µ", with: "u") }
 
-    package var description: String { Text.duration(Double(nanoseconds) / 1000, digits: Text.short) }
+    package var description: String { Text.duration(Double(nanoseconds) / 1000, digits: Text.compactNumber) }
 }

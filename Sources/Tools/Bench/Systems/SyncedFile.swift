@@ -25,7 +25,7 @@ final class SyncedFile {
     private let descriptor: Int32
     private var syncedSize = 0
     /// The synced contents of the blocks that were overwritten since, by block number.
-    private var overwritten: [Int: [UInt8]] = [:]
+    private var overwrittenBlocks: [Int: [UInt8]] = [:]
     /// The durable entries of a directory.
     var entries: [String: SyncedFile] = [:]
 
@@ -49,15 +49,15 @@ final class SyncedFile {
 
     func recordSync() {
         syncedSize = status.st_size
-        overwritten = [:]
+        overwrittenBlocks = [:]
     }
 
     /// Saves the synced bytes of a range that is about to change.
     func saveSyncedBytes(from start: Int, count: Int) {
         guard start < syncedSize, count > 0 else { return }
         let last = start + min(count, syncedSize - start) - 1
-        for block in start / Self.blockBytes...last / Self.blockBytes where overwritten[block] == nil {
-            overwritten[block] = read(at: block * Self.blockBytes, count: Self.blockBytes)
+        for block in start / Self.blockBytes...last / Self.blockBytes where overwrittenBlocks[block] == nil {
+            overwrittenBlocks[block] = read(at: block * Self.blockBytes, count: Self.blockBytes)
         }
     }
 
@@ -79,7 +79,7 @@ final class SyncedFile {
         if isDeleted {
             for offset in stride(from: 0, to: syncedSize, by: 1 << 20) { try write(read(at: offset, count: 1 << 20), at: offset) }
         }
-        for (block, bytes) in overwritten { try write(bytes, at: block * Self.blockBytes) }
+        for (block, bytes) in overwrittenBlocks { try write(bytes, at: block * Self.blockBytes) }
         try check(ftruncate(target, min(syncedSize, lseek(target, 0, SEEK_END))) == 0 && fsync(target) == 0)
         posix_fadvise(target, 0, 0, POSIX_FADV_DONTNEED)
     }

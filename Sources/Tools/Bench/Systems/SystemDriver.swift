@@ -3,7 +3,7 @@ package protocol SystemDriver: Sendable {
     /// The system's name in the report's tables.
     var name: String { get }
     /// The product name that is shown with the program's version. Nil if the program must not be asked for its version.
-    var product: String? { get }
+    var productName: String? { get }
     /// The executable that starts a server, as a name or a path.
     var program: String { get }
     var wireProtocol: LoadSettings.WireProtocol { get }
@@ -43,13 +43,13 @@ package protocol SystemDriver: Sendable {
 extension SystemDriver {
     var wireProtocol: LoadSettings.WireProtocol { .redis }
     var replicaWait: ReplicaWait? { nil }
-    var product: String? { name }
-    var failsOver: Bool { failoverLabel != nil }
+    var productName: String? { name }
+    var supportsFailover: Bool { failoverLabel != nil }
     var mustDetectDamage: Bool { false }
     var isDurable: Bool { true }
     var longestRoundTrip: Double { 0 }
     var writeDeferralSeconds: Double { 0 }
-    var writableEndpoints: [Endpoint] { failsOver ? endpoints : [endpoints[0]] }
+    var writableEndpoints: [Endpoint] { supportsFailover ? endpoints : [endpoints[0]] }
 
     func prepare(_ directory: String) throws {}
 
@@ -71,7 +71,7 @@ extension SystemDriver {
         load.wireProtocol = wireProtocol
         load.waitFor = replicaWait?.replicas ?? 0
         load.warmUp = 0
-        load.waitsForSync = replicaWait?.isSynced ?? false
+        load.waitsForSync = replicaWait?.waitsForSync ?? false
         return load
     }
 }

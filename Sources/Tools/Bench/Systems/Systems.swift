@@ -14,7 +14,7 @@ package struct Systems: ParsableArguments {
     @Option(help: "The first of 400 ports on 127.0.0.1.")
     var port: Int = 17_000
 
-    var areDefault: Bool { systems == Self.names }
+    var isDefaultSelection: Bool { systems == Self.names }
 
     package static func withFailoverVariants(_ names: [String]) -> [String] {
         names.flatMap { [$0, failoverVariants[$0]].compactMap(\.self) }

@@ -105,7 +105,7 @@ package final class Relay {
     }
 
     private func waitNanoseconds(_ now: UInt64) -> UInt64 {
-        let dues = listeners.compactMap(\.queue.nextDue) + streams.flatMap { $0.queues.compactMap(\.nextDue) }
+        let dues = listeners.compactMap(\.queue.nextDueTime) + streams.flatMap { $0.queues.compactMap(\.nextDueTime) }
         guard let next = dues.min() else { return Clock.second / 20 }
         return next > now ? min(next - now, Clock.second / 20) : 0
     }

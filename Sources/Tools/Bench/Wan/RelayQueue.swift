@@ -9,17 +9,17 @@ package struct RelayQueue {
 
     private var chunks: Deque<Chunk> = []
     package private(set) var byteCount = 0
-    private var lastDue: UInt64 = 0
+    private var lastDueTime: UInt64 = 0
 
     package init() {}
 
-    package var nextDue: UInt64? { chunks.first?.due }
+    package var nextDueTime: UInt64? { chunks.first?.due }
 
     /// Appends a chunk. Its due time is postponed if needed, so that it never overtakes an earlier chunk.
     package mutating func append(_ bytes: [UInt8], due: UInt64) {
-        lastDue = max(lastDue, due)
+        lastDueTime = max(lastDueTime, due)
         byteCount += bytes.count
-        chunks.append(Chunk(due: lastDue, bytes: bytes))
+        chunks.append(Chunk(due: lastDueTime, bytes: bytes))
     }
 
     package mutating func take(by now: UInt64) -> Chunk? {
@@ -30,7 +30,7 @@ package struct RelayQueue {
     }
 
     /// Puts back the bytes that the kernel did not accept. They are sent first, after a moment.
-    package mutating func putBack(_ bytes: [UInt8], due: UInt64) {
+    package mutating func requeueAtFront(_ bytes: [UInt8], due: UInt64) {
         byteCount += bytes.count
         chunks.prepend(Chunk(due: due, bytes: bytes))
     }

@@ -44,7 +44,7 @@ final class RelayStream {
                 if count < 0, errno != EAGAIN { continue }
                 lateness(now - chunk.due)
                 guard count < chunk.bytes.count else { continue }
-                queues[side].putBack(Array(chunk.bytes[max(0, count)...]), due: now + Clock.second / 1000)
+                queues[side].requeueAtFront(Array(chunk.bytes[max(0, count)...]), due: now + Clock.second / 1000)
                 break
             }
         }

@@ -93,7 +93,7 @@ package struct Wan: ParsableArguments {
         testbed.say("three datacenters serve with reads: \(reads); shards are led by dc1 and dc2")
         let rounds = driver.promisedRounds()
         let spaces = try ["a", "b"].map { try KeySpace(count: keys, prefixes: [.init($0)]) }
-        for (shard, space) in spaces.enumerated() { try driver.load(space, at: shard).filling().runFill(say: testbed.say) }
+        for (shard, space) in spaces.enumerated() { try driver.load(space, at: shard).preloadSettings().runPreload(say: testbed.say) }
         switch reads {
         case .lease: try measureEachKind(spaces, driver, on: testbed, into: &report)
         case .everywhere:
@@ -113,7 +113,7 @@ package struct Wan: ParsableArguments {
         // Skip the warm-up, since the nodes' counters of forwarded reads would include it.
         let loads: [Background<LoadOutcome>] = try (0..<3).map { client in
             var load = driver.load(keys, at: client)
-            load.mix = try Mix(Text.short(mix))
+            load.mix = try Mix(Text.compactNumber(mix))
             load.rate = mixRate
             // An operation must not have to wait for a free connection.
             load.clients = min(1000, 16 + Int(mixRate * 2 * (rtt.max() ?? 0) / 1000))
@@ -178,7 +178,7 @@ package struct Wan: ParsableArguments {
     }
 
     private func emptyReport(notes: [String]) -> FindingReport {
-        let mixed = "\(Text.short(mix)) % reads over \(Text.number(keys)) keys of shard1, from all datacenters at once"
+        let mixed = "\(Text.compactNumber(mix)) % reads over \(Text.number(keys)) keys of shard1, from all datacenters at once"
         return FindingReport(
             title: "Three datacenters",
             subtitle: "Round trips of \(rtt.map { Text.number($0) }.joined(separator: "/")) ms, jitter of up to \(Text.number(jitter)) ms, "
@@ -192,7 +192,8 @@ package struct Wan: ParsableArguments {
                     "read", "Linearizable reads", note: "The bound: a round trip to the leader, which has a lease.", variantTitle: "shard"),
                 .init("local", "READONLY reads", note: "Answered by the client's own datacenter.", variantTitle: "shard"),
                 .init(
-                    WanFigures.scenario(.read), "\(mixed): reads", note: "\(Text.short(mixRate)) operations a second in each datacenter.",
+                    WanFigures.scenario(.read), "\(mixed): reads",
+                    note: "\(Text.compactNumber(mixRate)) operations a second in each datacenter.",
                     variantTitle: "reads"),
                 .init(
                     WanFigures.scenario(.write), "\(mixed): writes",

@@ -3,12 +3,12 @@ import Foundation
 
 /// etcd's HTTP/JSON gateway. Each request is a POST, and a connection handles one at a time.
 package struct EtcdDialect {
-    private let putHead: [UInt8]
-    private let rangeHead: [UInt8]
+    private let putRequestHead: [UInt8]
+    private let rangeRequestHead: [UInt8]
 
     package init(_ host: String) {
-        putHead = Array(Self.requestHead("/v3/kv/put", host).utf8)
-        rangeHead = Array(Self.requestHead("/v3/kv/range", host).utf8)
+        putRequestHead = Array(Self.requestHead("/v3/kv/put", host).utf8)
+        rangeRequestHead = Array(Self.requestHead("/v3/kv/range", host).utf8)
     }
 
     /// The start of a request, up to the length of its body.
@@ -19,7 +19,7 @@ package struct EtcdDialect {
     /// Encodes a put or a range request. A read is linearizable, which is etcd's default.
     func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {
         let valueLength = request == .set ? Self.valueField.utf8CodeUnitCount + Self.base64Length(value.count) : 0
-        queue.append(request == .set ? putHead : rangeHead)
+        queue.append(request == .set ? putRequestHead : rangeRequestHead)
         queue.append(decimal: Self.jsonOverheadBytes + Self.base64Length(key.count) + valueLength)
         queue.append(text: "\r\n\r\n{\"key\":\"")
         Self.append(base64: key, to: &queue)

@@ -16,11 +16,11 @@ extension ClusterStatus {
             for (shard, row) in rows {
                 let details = [row.readModeText(of: shard), row.size(of: shard)?.text].compactMap(\.self)
                 let head = [shard, "keys: \(row.keys(of: shard))", "level \(row.level(of: shard))"] + details + [""]
-                table.append([head] + row.nodes.map { row.cell($0, shard) })
+                table.append([head] + row.nodes.map { row.replicaLines($0, shard) })
             }
         } else {
             let counts: [[String]] = nodes.indices.map { node in
-                let states = rows.map { $1.cell($1.nodes[node], $0)[0].replacing(/\s\d+ %/, with: "") }
+                let states = rows.map { $1.replicaLines($1.nodes[node], $0)[0].replacing(/\s\d+ %/, with: "") }
                 return Dictionary(grouping: states, by: \.self).sorted { $0.key > $1.key }.map { "\($1.count) \($0)" } + [""]
             }
             table.append([["\(rows.count) shards", "--all lists them", ""]] + counts)

@@ -2,15 +2,15 @@ import Foundation
 
 /// Prints a line of progress every two seconds at most, and only if it has changed.
 package struct ThrottledProgressLine {
-    private var last: (line: String, time: ContinuousClock.Instant) = ("", .now)
+    private var lastPrinted: (line: String, time: ContinuousClock.Instant) = ("", .now)
 
     package init() {}
 
     package mutating func print(_ line: @autoclosure () -> String) {
-        guard last.time.duration(to: .now) >= .seconds(2) else { return }
+        guard lastPrinted.time.duration(to: .now) >= .seconds(2) else { return }
         let next = line()
-        if next != last.line { printNow(next) }
-        last = (next, .now)
+        if next != lastPrinted.line { printNow(next) }
+        lastPrinted = (next, .now)
     }
 
     package static func sizeText(_ byteCount: Int) -> String {

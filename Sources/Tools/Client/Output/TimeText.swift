@@ -17,13 +17,13 @@ package enum TimeText {
         if let match = text.wholeMatch(of: /\s*@?([0-9]{9,11})(?:\.([0-9]+))?\s*/), let seconds = UInt64(match.1) {
             return seconds * 1000 + milliseconds(match.2)
         }
-        guard let clock = wallClock(text), let offset = ZoneText.offset(of: clock.zone, atWallClock: clock.seconds) else { return nil }
+        guard let clock = parseWallClock(text), let offset = ZoneText.offset(of: clock.zone, atWallClock: clock.seconds) else { return nil }
         return UInt64(exactly: clock.seconds - offset).map { $0 * 1000 + clock.milliseconds }
     }
 
     /// Why `parse` rejects the text, worded to follow the name of an option.
-    package static func problem(_ text: String) -> String {
-        guard let clock = wallClock(text), ZoneText.offset(of: clock.zone, atWallClock: clock.seconds) == nil else {
+    package static func parseErrorMessage(_ text: String) -> String {
+        guard let clock = parseWallClock(text), ZoneText.offset(of: clock.zone, atWallClock: clock.seconds) == nil else {
             return "takes a time such as 2026-03-01T14:30:00Z, '10m ago', or what date prints in English"
         }
         return "can't tell which zone \(clock.zone) is: write an offset such as +0530 in its place, as date -R does"
@@ -38,7 +38,7 @@ package enum TimeText {
     private static func milliseconds(_ fraction: Substring?) -> UInt64 { UInt64(((fraction ?? "") + "000").prefix(3)) ?? 0 }
 
     /// Parses a time without applying its zone: `seconds` counts from 1970 as if the zone were UTC.
-    private static func wallClock(_ text: String) -> (seconds: Int, milliseconds: UInt64, zone: String)? {
+    private static func parseWallClock(_ text: String) -> (seconds: Int, milliseconds: UInt64, zone: String)? {
         let text = text.trimmingCharacters(in: .whitespacesAndNewlines).uppercased()
         let form: Regex<(Substring, Substring, Substring, Substring?, Substring?, Substring)> =
             /([0-9]{4}-[0-9]{2}-[0-9]{2})[T ]([0-9]{2}:[0-9]{2})(:[0-9]{2})?(?:[.,]([0-9]+))? ?([A-Z]*|[+-][0-9:]+)/

@@ -8,7 +8,7 @@ import DecreeSharding
 /// Determines the actions that would give keys of a running cluster their saved values. It changes nothing.
 package struct KeyComparison {
     /// A key's wanted state. `digest` is nil if the key has to be absent.
-    private typealias Summary = (key: Key, digest: ValueDigest?, expiresAt: Int64?)
+    private typealias WantedState = (key: Key, digest: ValueDigest?, expiresAt: Int64?)
 
     /// The most keys and bytes that are fetched from the cluster in one batch.
     private static let batchSizeMax = (keys: 250, bytes: 4 << 20)
@@ -17,7 +17,7 @@ package struct KeyComparison {
     private let limits: ImportLimits
     private let restoresOnlyMissing: Bool
     private var actions: [Key: KeyPlan.Action] = [:]
-    private var batch: [Summary] = []
+    private var batch: [WantedState] = []
     private var byteCount = 0
     private var progress = ThrottledProgressLine()
 
@@ -42,7 +42,7 @@ package struct KeyComparison {
         return exchange(&actions, with: [:])
     }
 
-    private mutating func add(_ summary: Summary) throws {
+    private mutating func add(_ summary: WantedState) throws {
         batch.append(summary)
         guard batch.count >= Self.batchSizeMax.keys || byteCount >= Self.batchSizeMax.bytes else { return }
         try compareBatch()
@@ -66,11 +66,11 @@ package struct KeyComparison {
     private mutating func compareBatch() throws {
         byteCount = 0
         for (database, summaries) in Dictionary(grouping: exchange(&batch, with: []), by: { Database(of: $0.key) }) {
-            func ask(_ command: String, of all: [Summary]) throws -> [(Summary, Reply)] {
+            func ask(_ command: String, of all: [WantedState]) throws -> [(WantedState, Reply)] {
                 all.isEmpty
                     ? [] : Array(zip(all, try target.ask(all.map { [Bytes(word: command), Database.name(of: $0.key)] }, in: database)))
             }
-            var withSameTTL: [Summary] = []
+            var withSameTTL: [WantedState] = []
             for (summary, reply) in try ask("PEXPIRETIME", of: summaries) {
                 guard case .integer(let time) = reply else { throw ExitFailure.unavailable("PEXPIRETIME is answered with \(reply)") }
                 guard summary.digest != nil else {

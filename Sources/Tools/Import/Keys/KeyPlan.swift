@@ -7,14 +7,14 @@ package struct KeyPlan {
         case create, overwrite, delete, keep
     }
 
-    package static let namesMax = 20
+    package static let listedKeysMax = 20
 
     /// The action for each matching key of the backup or the cluster.
     var actions: [Key: Action] = [:]
     /// The number of the backup's keys that have expired since.
-    var expiredCount = 0
+    var expiredKeyCount = 0
     /// The number of keys that are missing from the backup, but are not deleted, because the backup of their shard may be incomplete.
-    var uncoveredCount = 0
+    var keptUncoveredKeyCount = 0
 
     package var isEmpty: Bool { actions.values.allSatisfy { $0 == .keep } }
 
@@ -29,16 +29,18 @@ package struct KeyPlan {
             guard action != .keep else { continue }
             lines += Self.lines(naming: keys.sorted { $0.precedes($1) }, as: action.rawValue)
         }
-        if expiredCount > 0 { lines.append("the TTL of \(counted(expiredCount, "key")) has run out since, which counts as absent") }
-        if uncoveredCount > 0 {
-            lines.append("does not delete \(counted(uncoveredCount, "key")), since the backup lacks a shard or may lack its last writes")
+        if expiredKeyCount > 0 { lines.append("the TTL of \(counted(expiredKeyCount, "key")) has run out since, which counts as absent") }
+        if keptUncoveredKeyCount > 0 {
+            lines.append(
+                "does not delete \(counted(keptUncoveredKeyCount, "key")), since the backup lacks a shard or may lack its last writes")
         }
         return lines + [actions.isEmpty ? "no key matches" : "keys: " + counts.joined(separator: ", ")]
     }
 
-    /// Returns a line for each of the first `namesMax` keys, and one line that counts the rest.
+    /// Returns a line for each of the first `listedKeysMax` keys, and one line that counts the rest.
     package static func lines(naming keys: [Key], as label: String) -> [String] {
-        keys.prefix(namesMax).map { "\(label) \(text(of: $0))" } + (keys.count > namesMax ? ["\(label) \(keys.count - namesMax) more"] : [])
+        keys.prefix(listedKeysMax).map { "\(label) \(text(of: $0))" }
+            + (keys.count > listedKeysMax ? ["\(label) \(keys.count - listedKeysMax) more"] : [])
     }
 
     static func text(of key: Key) -> String { ImportRequest.messageSubject(key: Database.name(of: key), in: Database(of: key).number) }

@@ -25,11 +25,11 @@ package struct KeyRestore {
         }
         let now = try target.time()
         var comparison = KeyComparison(with: target, restoresOnlyMissing: restoresOnlyMissing)
-        var expiredCount = 0
+        var expiredKeyCount = 0
         try saved.forEachKey(in: filter) { key, rows in
-            if try !comparison.add(SavedValue(key, in: rows, now: now)) { expiredCount += 1 }
+            if try !comparison.add(SavedValue(key, in: rows, now: now)) { expiredKeyCount += 1 }
         }
-        var plan = KeyPlan(actions: try comparison.finish(), expiredCount: expiredCount)
+        var plan = KeyPlan(actions: try comparison.finish(), expiredKeyCount: expiredKeyCount)
         if !restoresOnlyMissing { try addKeysNewer(than: saved, &plan) }
         return plan
     }
@@ -55,7 +55,7 @@ package struct KeyRestore {
         func add(_ names: [Bytes], in database: Database) {
             for key in names.map(database.stored) where filter.matches(key) && plan.actions[key] == nil {
                 plan.actions[key] = saved.covers(key) ? .delete : .keep
-                if !saved.covers(key) { plan.uncoveredCount += 1 }
+                if !saved.covers(key) { plan.keptUncoveredKeyCount += 1 }
             }
         }
         for database in filter.database.map({ [$0] }) ?? Database.all {

@@ -17,13 +17,13 @@ package struct KeyWriter {
     /// The TTL of the temporary key in which a large value is built, so that an interrupted run leaves nothing behind.
     private static let draftTTLMilliseconds = 600_000
     /// The size limit of a transaction, and of a batch of requests.
-    private static let sizeMax = (elements: 1000, bytes: 256 << 10)
+    private static let batchSizeMax = (elements: 1000, bytes: 256 << 10)
 
     private let target: ImportTarget
     private let replaces: Bool
     private let temporaryKeys: TemporaryKeyNames
     /// Performs the conditional writes. Nil if keys are written unconditionally.
-    private let watched: WatchedWrites?
+    private let conditionalWriter: WatchedWrites?
     /// The databases in which this writer has already deleted the temporary keys of other runs.
     private var databasesWithoutOldDrafts: Set<Database> = []
     private var pendingWrites: [KeyWrite] = []
@@ -33,7 +33,7 @@ package struct KeyWriter {
         self.target = target
         self.replaces = replaces
         temporaryKeys = TemporaryKeyNames()
-        watched = nil
+        conditionalWriter = nil
     }
 
     /// Creates a writer that skips the keys that other clients have changed. It calls `changedKeys` just before each write, and again if a
@@ -42,7 +42,7 @@ package struct KeyWriter {
         self.target = target
         self.temporaryKeys = temporaryKeys
         replaces = true
-        watched = WatchedWrites(target: target, temporaryKeys: temporaryKeys, changedKeys: changedKeys)
+        conditionalWriter = WatchedWrites(target: target, temporaryKeys: temporaryKeys, changedKeys: changedKeys)
     }
 
     package mutating func delete(_ key: Key) throws { if replaces { try add([Self.request("DEL", Database.name(of: key))], for: key) } }
@@ -50,9 +50,9 @@ package struct KeyWriter {
     package mutating func write(_ value: SavedValue) throws {
         let digest = try value.digest()
         guard !digest.isEmpty else { return try delete(value.key) }
-        let isSmall = digest.elementCount <= Self.sizeMax.elements && digest.byteCount <= Self.sizeMax.bytes
+        let isSmall = digest.elementCount <= Self.batchSizeMax.elements && digest.byteCount <= Self.batchSizeMax.bytes
         guard isSmall || value.kind == .string else {
-            try deleteFormerDrafts(in: Database(of: value.key))
+            try deleteAbandonedDrafts(in: Database(of: value.key))
             return try target.retrying { _ in try writeLarge(value, digest) }
         }
         let isDirect = replaces || value.kind == .string
@@ -66,8 +66,10 @@ package struct KeyWriter {
     package mutating func flush() throws {
         pendingBytes = 0
         for (database, writes) in Dictionary(grouping: exchange(&pendingWrites, with: []), by: { Database(of: $0.key) }) {
-            if let watched {
-                for own in Dictionary(grouping: writes, by: { target.cluster.ordinal(owning: $0.key) }).values { _ = try watched.send(own) }
+            if let conditionalWriter {
+                for own in Dictionary(grouping: writes, by: { target.cluster.ordinal(owning: $0.key) }).values {
+                    _ = try conditionalWriter.send(own)
+                }
             } else {
                 let requests = writes.flatMap { $0.requests.count > 1 ? Self.transaction($0.requests) : $0.requests }
                 try Self.requireNoErrors(try target.retrying { _ in try target.attemptWithoutFailover(requests, in: database) })
@@ -76,18 +78,19 @@ package struct KeyWriter {
     }
 
     /// Deletes the temporary keys (drafts) of interrupted runs. A run that is still building one notices the loss, and restarts that key.
-    private mutating func deleteFormerDrafts(in database: Database) throws {
+    private mutating func deleteAbandonedDrafts(in database: Database) throws {
         guard databasesWithoutOldDrafts.insert(database).inserted else { return }
-        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: TemporaryKeyNames.draftPattern)) { [target, watched] names in
+        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: TemporaryKeyNames.draftPattern)) {
+            [target, conditionalWriter] names in
             // Call `changedKeys` only so that the caller keeps reading the cluster's log, which the nodes would otherwise discard.
-            _ = try watched?.changedKeys([])
+            _ = try conditionalWriter?.changedKeys([])
             if !names.isEmpty { try Self.requireNoErrors(try target.ask(names.map { Self.request("DEL", $0) }, in: database)) }
         }
     }
 
     private mutating func add(_ requests: [[Bytes]], for key: Key) throws {
-        let byteCount = requests.reduce(0) { $0 + Self.cost(of: $1) }
-        if pendingBytes + byteCount > Self.sizeMax.bytes { try flush() }
+        let byteCount = requests.reduce(0) { $0 + Self.batchCost(of: $1) }
+        if pendingBytes + byteCount > Self.batchSizeMax.bytes { try flush() }
         pendingWrites.append(KeyWrite(key: key, requests: requests))
         pendingBytes += byteCount
     }
@@ -108,8 +111,8 @@ package struct KeyWriter {
         }
         try Self.forEachRequest(of: value, named: draft, expiresAt: nil) { request in
             requests.append(request)
-            byteCount += Self.cost(of: request)
-            if byteCount >= Self.sizeMax.bytes { try sendPart() }
+            byteCount += Self.batchCost(of: request)
+            if byteCount >= Self.batchSizeMax.bytes { try sendPart() }
         }
         try sendPart()
         // Check the draft's element count, since a flush or another run may have deleted the draft. Only expired fields may be missing.
@@ -123,11 +126,12 @@ package struct KeyWriter {
         let counting = Self.request(Self.countCommand(of: value.kind), draft)
         try requireWhole(try send([counting]).last)
         func sendAtomically(_ requests: [[Bytes]]) throws -> [Reply] {
-            try watched?.send([KeyWrite(key: value.key, requests: requests)]) ?? send(Self.transaction(requests)).last?.items ?? []
+            try conditionalWriter?.send([KeyWrite(key: value.key, requests: requests)]) ?? send(Self.transaction(requests)).last?.items
+                ?? []
         }
         let replies = try sendAtomically([counting] + renameRequests(draft, to: value))
         // No replies mean that another client has written the key, so discard the draft.
-        if watched != nil, replies.isEmpty { return _ = try send([Self.request("DEL", draft)]) }
+        if conditionalWriter != nil, replies.isEmpty { return _ = try send([Self.request("DEL", draft)]) }
         try requireWhole(replies.first)
         // If the rename failed, delete the key. The count check above shows that the value expired, and not that the draft was lost.
         if replaces, replies.last?.errorText != nil { _ = try sendAtomically([Self.request("DEL", Database.name(of: value.key))]) }
@@ -147,7 +151,7 @@ package struct KeyWriter {
     private static func forEachRequest(of value: SavedValue, named name: Bytes, expiresAt: Int64?, _ body: ([Bytes]) throws -> Void) throws
     {
         try withoutActuallyEscaping(body) { body in
-            let requests = ValueRequests(key: name, expiresAt: expiresAt, times: HeldExpiryTimes(isHolding: false), send: body)
+            let requests = ValueRequests(key: name, expiresAt: expiresAt, times: HeldExpiryTimes(holdsExpiryTimes: false), send: body)
             try requests.write(replaces: true, read: value.forEachChunk)
         }
     }
@@ -171,7 +175,7 @@ package struct KeyWriter {
     }
 
     /// A request's size for batching. Each word counts as at least 64 bytes, which also bounds the number of commands and elements.
-    private static func cost(of request: [Bytes]) -> Int { request.reduce(0) { $0 + max($1.count, 64) } }
+    private static func batchCost(of request: [Bytes]) -> Int { request.reduce(0) { $0 + max($1.count, 64) } }
     private static func request(_ name: String, _ arguments: Bytes...) -> [Bytes] { [Bytes(word: name)] + arguments }
     static func transaction(_ requests: [[Bytes]]) -> [[Bytes]] { [request("MULTI")] + requests + [request("EXEC")] }
 }

@@ -13,7 +13,7 @@ struct KeyWrite {
 /// from the check to the commit, so a transaction may be retried whatever its outcome was.
 struct WatchedWrites {
     /// How often one transaction may be aborted before giving up. An expiry or a shard change can also abort it, but not repeatedly.
-    private static let abortsMax = 20
+    private static let transactionAbortsMax = 20
 
     let target: ImportTarget
     let temporaryKeys: TemporaryKeyNames
@@ -22,7 +22,7 @@ struct WatchedWrites {
     /// Writes keys of one database and one shard. Returns the replies to the requests. Keys that have changed are skipped, and have none.
     func send(_ all: [KeyWrite]) throws -> [Reply] {
         var writes = all
-        for _ in 0..<Self.abortsMax {
+        for _ in 0..<Self.transactionAbortsMax {
             if let replies = try target.retrying({ _ in try attempt(&writes) }) { return replies }
             // Split the batch: with many busy keys, a different one may change during each attempt.
             if writes.count > 1 { return try send(Array(writes[..<(writes.count / 2)])) + send(Array(writes[(writes.count / 2)...])) }
@@ -42,9 +42,9 @@ struct WatchedWrites {
             _ = try target.attempt([[Bytes(word: "UNWATCH")]], in: database)
             return []
         }
-        let mark = [Bytes(word: "DEL"), target.key(named: temporaryKeys.mark, inShardOf: first)]
+        let undoMarker = [Bytes(word: "DEL"), target.key(named: temporaryKeys.undoMarker, inShardOf: first)]
         let replies: [Reply] = try KeyWriter.requireNoErrors(
-            try target.attempt(KeyWriter.transaction(writes.flatMap(\.requests) + [mark]), in: database))
+            try target.attempt(KeyWriter.transaction(writes.flatMap(\.requests) + [undoMarker]), in: database))
         return replies.last.flatMap { $0.items.isEmpty ? nil : $0.items.dropLast() }
     }
 }

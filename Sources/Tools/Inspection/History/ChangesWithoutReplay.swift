@@ -8,10 +8,10 @@ import DecreeStorage
 /// Finds a key's changes in a part of a node's log that can't be replayed, because no snapshot precedes it. All commands are listed, but
 /// the key's value is known only after a `SET`, a `DEL` or a flush, and until a command that depends on the time or on another key.
 struct ChangesWithoutReplay {
-    private typealias Item = (write: LoggedWrites.Write, isCertain: Bool)
+    private typealias KeyWriteEntry = (write: LoggedWrites.Write, isCertain: Bool)
 
     /// The size of the largest collection whose value is tracked, since each write compares all elements.
-    private static let elementsMax: UInt64 = 1000
+    private static let trackedElementsMax: UInt64 = 1000
 
     private let key: Key
     private let table: CurrentTable
@@ -28,7 +28,7 @@ struct ChangesWithoutReplay {
     /// Prints the changes up to `end`. Returns whether all values are known.
     mutating func list(_ log: BackupLog, through end: Slot, _ nodeNames: [NodeID: String], to output: HistoryOutput) throws -> Bool {
         var areAllKnown = true
-        for (write, isCertain) in try items(in: log, through: end) {
+        for (write, isCertain) in try writesToKey(in: log, through: end) {
             // Ignore an expiry while the value is known, since only values without a TTL are tracked.
             if case .removeExpired = write.mutation, rows != nil { continue }
             var line = HistoryLine(write.mutation, of: key, in: table.name, from: write.origin, nodeNames)
@@ -44,28 +44,28 @@ struct ChangesWithoutReplay {
         return areAllKnown
     }
 
-    private func items(in log: BackupLog, through end: Slot) throws -> [Item] {
+    private func writesToKey(in log: BackupLog, through end: Slot) throws -> [KeyWriteEntry] {
         var writes = LoggedWrites(key: Database.name(of: key), try table.storedTable.refusedCommands())
         let (arrival, lastServed) = try ownershipSpan(in: log, writes.refusals)
-        var items: [Item] = []
+        var writesToKey: [KeyWriteEntry] = []
         func add(_ all: [LoggedWrites.Write]) {
             let own = all.filter {
-                concernsKey($0.mutation) && $0.origin.slot > arrival?.origin.slot ?? .none && $0.origin.slot <= lastServed
+                affectsKey($0.mutation) && $0.origin.slot > arrival?.origin.slot ?? .none && $0.origin.slot <= lastServed
             }
             guard let first = own.first else { return }
             // Move the writes logged after the lock behind this transaction. Their order is uncertain, since it may have waited too.
-            let count = items.reversed().prefix { $0.write.origin.slot > first.lockedAt ?? Slot(.max) }.count
-            let waiting = items.suffix(count).map { ($0.write, false) }
-            items.removeLast(count)
-            items += own.map { ($0, count == 0 && $0.origin.slot > writes.refusals.refusalsUnknownUpTo) } + waiting
+            let count = writesToKey.reversed().prefix { $0.write.origin.slot > first.lockedAt ?? Slot(.max) }.count
+            let waiting = writesToKey.suffix(count).map { ($0.write, false) }
+            writesToKey.removeLast(count)
+            writesToKey += own.map { ($0, count == 0 && $0.origin.slot > writes.refusals.refusalsUnknownUpTo) } + waiting
         }
         try log.forEachEntryBatch(through: end) { entries in for entry in entries { add(writes.writes(of: entry)) } }
         if end == log.lastSlot { for id in table.commits.keys { add(writes.commit(id)) } }
-        guard let arrival, arrival.origin.slot <= end else { return items }
-        return [(arrival, false)] + items
+        guard let arrival, arrival.origin.slot <= end else { return writesToKey }
+        return [(arrival, false)] + writesToKey
     }
 
-    private func concernsKey(_ mutation: Mutation) -> Bool {
+    private func affectsKey(_ mutation: Mutation) -> Bool {
         if case .write(let write) = mutation { write.operation.writes(key) } else { mutation.keys.all.contains(key) }
     }
 
@@ -91,7 +91,7 @@ struct ChangesWithoutReplay {
 
     private mutating func value(after write: AnyWrite, at slot: Slot) throws -> KeyValue? {
         let operation = write.operation
-        if Self.replacesKeys(operation) {
+        if Self.ignoresPreviousValues(operation) {
             rows = MemoryRows()
         } else if operation.routedKeys.all != [key] || operation.hasKeyPatterns || operation.redisCommand.lines == nil {
             return nil
@@ -104,14 +104,14 @@ struct ChangesWithoutReplay {
             let dependsOnTime = collection.kind == .stream || collection.kind == .hash && !collection.details.isEmpty
             // Which members `SPOP` removes depends on the release that created the set.
             let isRandomPop = operation.redisCommand.requests.first?.first == Bytes("SPOP".utf8)
-            guard !dependsOnTime, !isRandomPop, collection.count <= Self.elementsMax else { return nil }
+            guard !dependsOnTime, !isRandomPop, collection.count <= Self.trackedElementsMax else { return nil }
         }
         rows = own
         return try tracker.read(from: own, changed: nil)
     }
 
     /// Whether the result is independent of the keys' previous values.
-    private static func replacesKeys(_ operation: any WriteOperation) -> Bool {
+    private static func ignoresPreviousValues(_ operation: any WriteOperation) -> Bool {
         switch operation {
         case let set as SetString: set.condition == .always && set.timeToLive != .unchanged
         case let set as SetStrings: !set.onlyIfAbsent

@@ -36,7 +36,7 @@ struct HistoryJSON: HistoryFormat {
 
     private typealias Text = JSONBytes
 
-    private static let beginning = "{\"changes\":["
+    private static let documentPrefix = "{\"changes\":["
 
     private(set) var hasLines = false
     private let encoder = JSONEncoder()
@@ -57,17 +57,17 @@ struct HistoryJSON: HistoryFormat {
             change.type = KeyKind.string.name
             change.value = Text(bytes)
         case .collection(let kind, let count, let all):
-            let changes = all.net
+            let changes = all.netChanges
             change.type = KeyKind(kind).name
             change.count = count
             change.isWhole = changes.isWhole
             change.added = changes.added.map(Self.item)
             change.removed = changes.removed.map(Self.item)
         }
-        return (exchange(&hasLines, with: true) ? "," : Self.beginning) + "\n" + (try json(change))
+        return (exchange(&hasLines, with: true) ? "," : Self.documentPrefix) + "\n" + (try json(change))
     }
 
-    func ending(notes: [String]) throws -> String { "\(hasLines ? "" : Self.beginning)\n],\"notes\":\(try json(notes))}\n" }
+    func ending(notes: [String]) throws -> String { "\(hasLines ? "" : Self.documentPrefix)\n],\"notes\":\(try json(notes))}\n" }
 
     private func json(_ value: some Encodable) throws -> String {
         PrintableText.json(String(decoding: try encoder.encode(value), as: UTF8.self))

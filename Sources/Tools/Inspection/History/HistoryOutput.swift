@@ -18,7 +18,7 @@ final class HistoryOutput {
     /// Whether the key is known not to have existed before `pendingLine`.
     private var wasAbsent = false
     /// The shard and slot at which the last command before `pendingLine` took effect.
-    private var lastEffect: (shard: String, slot: Slot)?
+    private var lastEffectPosition: (shard: String, slot: Slot)?
     private var lastCommand: (slot: Slot, hasWaited: Bool)?
 
     /// Changes before this time are omitted. In milliseconds since 1970.
@@ -29,7 +29,7 @@ final class HistoryOutput {
         self.since = since
     }
 
-    var hasBegun: Bool { pendingLine != nil }
+    var hasAnyLine: Bool { pendingLine != nil }
 
     func add(_ line: HistoryLine) throws {
         guard pendingLine?.name == line.name, pendingLine?.cause == line.cause, var joined = pendingLine.take() else {
@@ -55,15 +55,15 @@ final class HistoryOutput {
 
     private func emitPendingLine() throws {
         guard var line = pendingLine.take() else { return }
-        if line.cause == .snapshot || line.shard != lastEffect?.shard { lastEffect = nil }
+        if line.cause == .snapshot || line.shard != lastEffectPosition?.shard { lastEffectPosition = nil }
         let isAbsent = line.value?.isAbsent == true
         if exchange(&wasAbsent, with: isAbsent) || line.cause == .snapshot && !format.hasLines, isAbsent { return }
         if line.cause == .command {
-            let last = lastEffect?.slot ?? .none
-            let neighbour = line.position != nil && lastEffect != nil && lastCommand?.slot == line.slot ? lastCommand : nil
+            let last = lastEffectPosition?.slot ?? .none
+            let neighbour = line.position != nil && lastEffectPosition != nil && lastCommand?.slot == line.slot ? lastCommand : nil
             line.hasWaited = neighbour?.hasWaited ?? (line.slot <= last)
             lastCommand = (line.slot, line.hasWaited)
-            lastEffect = (line.shard, max(last, line.appliedAt ?? line.slot))
+            lastEffectPosition = (line.shard, max(last, line.appliedAt ?? line.slot))
         }
         guard line.time >= since else { return }
         buffer += try format.text(of: line).utf8

@@ -7,7 +7,7 @@ import DecreeSharding
 
 /// A key's history as readable text: one line for each change, with long values truncated.
 struct HistoryText: HistoryFormat {
-    private static let elementsMax = 8
+    private static let shownElementsMax = 8
 
     private let key: Key
     private(set) var hasLines = false
@@ -40,15 +40,15 @@ struct HistoryText: HistoryFormat {
         case .absent: return "(nil)"
         case .string(let bytes): return KeyText.quoted(bytes) + expiry
         case .collection(let kind, let count, let all):
-            let changes = all.net
+            let changes = all.netChanges
             let elements = texts(of: changes.removed, sign: "-") + texts(of: changes.added, sign: changes.isWhole ? "" : "+")
             return "\(KeyKind(kind).name) of \(count)\(expiry)" + (elements.isEmpty ? "" : ": " + elements.joined(separator: " "))
         }
     }
 
     private static func texts(of elements: [DisplayedElement], sign: String) -> [String] {
-        let rest = elements.count > elementsMax ? ["(\(elements.count - elementsMax) more)"] : []
-        return (elements.prefix(elementsMax).map(text) + rest).map { sign + $0 }
+        let rest = elements.count > shownElementsMax ? ["(\(elements.count - shownElementsMax) more)"] : []
+        return (elements.prefix(shownElementsMax).map(text) + rest).map { sign + $0 }
     }
 
     private static func text(of element: DisplayedElement) -> String {
@@ -58,8 +58,8 @@ struct HistoryText: HistoryFormat {
         case .member(let member): KeyText.quoted(member)
         case .scoredMember(let member, let score): "\(KeyText.quoted(member))=\(String(decoding: score, as: UTF8.self))"
         case .entry(let id, let fields):
-            "\(String(decoding: id, as: UTF8.self))(\(fields.prefix(elementsMax).map(KeyText.quoted).joined(separator: " "))"
-                + (fields.count > elementsMax ? " …)" : ")")
+            "\(String(decoding: id, as: UTF8.self))(\(fields.prefix(shownElementsMax).map(KeyText.quoted).joined(separator: " "))"
+                + (fields.count > shownElementsMax ? " …)" : ")")
         }
     }
 }

@@ -33,7 +33,7 @@ struct ElementChanges {
     var isWhole = false
 
     /// These changes without the elements that were both removed and added, such as those that only shifted within a list.
-    var net: ElementChanges {
+    var netChanges: ElementChanges {
         guard !added.isEmpty, !removed.isEmpty else { return self }
         return ElementChanges(added: Self.subtract(removed, from: added), removed: Self.subtract(added, from: removed), isWhole: isWhole)
     }
@@ -67,7 +67,7 @@ struct ValueTracker {
         }
         var changes = ElementChanges(isWhole: exchange(&collectionID, with: collection.id) != collection.id)
         if changes.isWhole { elements = [:] }
-        for (subkey, value) in try candidates(of: collection, changes.isWhole ? nil : changed, rows) {
+        for (subkey, value) in try possiblyChangedElements(of: collection, changes.isWhole ? nil : changed, rows) {
             let former = exchange(&elements[subkey], with: value)
             guard former != value else { continue }
             if let former { changes.removed.append(DisplayedElement(Element(subkey: subkey, value: former), of: collection.kind)) }
@@ -77,7 +77,9 @@ struct ValueTracker {
     }
 
     /// The elements that may have changed, with their present values.
-    private func candidates(of collection: Collection, _ changed: [ElementChange]?, _ rows: any ReadableRows) throws -> [(Bytes, Bytes?)] {
+    private func possiblyChangedElements(of collection: Collection, _ changed: [ElementChange]?, _ rows: any ReadableRows) throws -> [(
+        Bytes, Bytes?
+    )] {
         var range = DisplayedElement.range(of: collection.kind)
         if let changed {
             return try changed.filter {

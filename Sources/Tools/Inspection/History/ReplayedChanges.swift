@@ -31,10 +31,10 @@ final class ReplayedChanges {
     {
         let (slot, stamp, _) = try replay.table.appliedPosition()
         // After a gap in the history, prefer the snapshot's time. A restored cluster's table may have a timestamp from before the gap.
-        let time = (output.hasBegun ? snapshotTime : nil) ?? stamp.rawValue
+        let time = (output.hasAnyLine ? snapshotTime : nil) ?? stamp.rawValue
         var first = overlapEndSlot == nil ? HistoryLine(shard: shard, slot: slot, time: time, cause: .snapshot) : nil
         // Omit the initial state of a shard that starts empty and receives the key later. It would wrongly show the key as absent.
-        if slot == .none, output.hasBegun { first = nil }
+        if slot == .none, output.hasAnyLine { first = nil }
         var observer = BackupTable.ReplayObserver()
         observer.tracer = KeyChangeTracer(key) { [self] change, rows in
             let value = try tracker.read(from: rows, changed: change?.changedElements)

@@ -33,20 +33,20 @@ package enum DemoCluster {
         }
         for node in nodes { try node.start() }
         nodes.waitUntilServing()
-        show(welcomeText(layout, nodes, distance: distance))
+        printIfPresent(welcomeText(layout, nodes, distance: distance))
         events.forwardStandardInput()
         loop: for await event in events.stream {
             switch event {
             case .interrupted: break loop
-            case .ended(let text): show(text)
-            case .typed(let line): show(try nodes.restart(typed: line))
+            case .nodeExited(let text): printIfPresent(text)
+            case .typed(let line): printIfPresent(try nodes.restart(typed: line))
             }
         }
-        show("\nStopping…")
+        printIfPresent("\nStopping…")
         servers.stop(nodes.map(\.index), seconds: 10)
     }
 
-    private static func show(_ text: String?) {
+    private static func printIfPresent(_ text: String?) {
         if let text { StandardOutput.write(lines: text + "\n") }
     }
 

@@ -5,7 +5,7 @@ import Foundation
 enum DemoEvent: Sendable {
     /// Ctrl-C, SIGTERM or SIGHUP.
     case interrupted
-    case ended(String)
+    case nodeExited(String)
     case typed(String)
 }
 

@@ -17,7 +17,7 @@ struct DemoNode {
     let input: Pipe
 
     var index: Int { Int(description.id.rawValue) - 1 }
-    var processID: Int32? { servers.processes[index]?.identifier }
+    var processID: Int32? { servers.processes[index]?.processID }
     var isRunning: Bool { servers.processes[index].map { $0.poll() == nil } ?? false }
 
     private var arguments: [String] {
@@ -34,14 +34,14 @@ struct DemoNode {
         let words = [URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path] + arguments + ["--until-input-ends"]
         do {
             let process = try servers.start(index, words, log: path, input: input.fileHandleForReading.fileDescriptor)
-            Thread.detachNewThread { reportEnd(of: process) }
+            Thread.detachNewThread { waitAndReportExit(of: process) }
         } catch {
             throw ExitFailure.inputOutput("can't start \(commandLine): \(error)")
         }
     }
 
     /// Blocks until the process ends, and then sends an event that tells the user.
-    private func reportEnd(of process: ChildProcess) {
+    private func waitAndReportExit(of process: ChildProcess) {
         _ = Deadline(nil).wait(pollMilliseconds: 50) { process.poll() != nil }
         guard let ending = process.poll() else { return }
         let cause: String =
@@ -50,10 +50,10 @@ struct DemoNode {
             case .signaled(let number): "exit \(128 + number), by signal \(number)"
             }
         let text: String = """
-            \(description.datacenter) (\(description.name), pid \(process.identifier)) is down: \(cause). Its log: \(layout.logPath(of: description))
+            \(description.datacenter) (\(description.name), pid \(process.processID)) is down: \(cause). Its log: \(layout.logPath(of: description))
               Enter starts all nodes that are down; \(index + 1) and Enter starts only this one. Or in another shell: \(commandLine)
             """
-        events.yield(.ended(text))
+        events.yield(.nodeExited(text))
     }
 }
 

@@ -9,7 +9,7 @@ package struct LocalNode {
     package let name: String
     package let directory: String
 
-    private static let pingSeconds: Int = 5
+    private static let pingTimeoutSeconds: Int = 5
 
     /// Each nil argument gets the default that `decree serve` uses without a cluster file.
     package init(configurationPath: String?, name: String?, directory: String?) {
@@ -28,7 +28,7 @@ package struct LocalNode {
     package func ping() throws(ExitFailure) -> String {
         let address = Self.connectableAddress(try preview().listeningAddress)
         do throws(QueryError) {
-            _ = try NodeClient(address, NodeAccess(endpoint: address.description)).ask(["PING"], timeoutSeconds: Self.pingSeconds)
+            _ = try NodeClient(address, NodeAccess(endpoint: address.description)).ask(["PING"], timeoutSeconds: Self.pingTimeoutSeconds)
         } catch {
             guard error.serverReplied else { throw .unavailable("\(error)") }
         }
@@ -37,7 +37,7 @@ package struct LocalNode {
 
     /// Warns if DECREE_PASSWORD is set but has no effect. Setting it is enough to protect a single node, but not one with a cluster file.
     package func warnOfUnusedPassword() {
-        guard (try? Secret.inEnvironment(Secret.passwordVariable)) != nil, let cluster = try? preview().cluster, cluster.users == nil,
+        guard (try? Secret.readEnvironment(Secret.passwordVariable)) != nil, let cluster = try? preview().cluster, cluster.users == nil,
             (try? LoginPreview(cluster, configurationPath: configurationPath, directory: directory))?.isOpen == true
         else { return }
         printWarning("DECREE_PASSWORD does not protect this node: \(configurationPath) needs a user with password-env=DECREE_PASSWORD")

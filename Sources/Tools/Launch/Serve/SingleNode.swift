@@ -29,7 +29,7 @@ package struct SingleNode {
     package func prepare() throws(ExitFailure) {
         try checkIsWritable()
         let isNew = !FileLookup.mayExist(path)
-        if isNew { try create() } else { try update() }
+        if isNew { try createClusterFile() } else { try updateClusterFile() }
         let address = try node.preview().node.client
         printNow("\(node.name) starts on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: node.directory).path)")
         if isNew {
@@ -37,27 +37,27 @@ package struct SingleNode {
         }
     }
 
-    private func create() throws(ExitFailure) {
+    private func createClusterFile() throws(ExitFailure) {
         let names: [String]
         do { names = try FileLookup.names(in: node.directory) } catch { throw ExitFailure(error) }
         guard names.allSatisfy({ $0 == "lost+found" || MacMetadata.matches($0) || $0 == "cluster.yaml.part" }) else {
             throw .configuration(
                 "\(node.directory) has files, and no cluster.yaml: name its cluster file with --config, or an empty directory with --data")
         }
-        let file = try SingleNodeFile.changed(try SingleNodeFile.initialFile(of: node), by: settings, path: path)
+        let file = try SingleNodeFile.updatedFile(try SingleNodeFile.initialFile(of: node), by: settings, path: path)
         try checkLogin(file.cluster, at: file.cluster.nodes[0].client, isManagedByOptions: true)
         try checkPortsAreFree(of: file.cluster.nodes[0])
         try OutputFile.makeDirectories(node.directory)
         try OutputFile.write(file.text, to: path)
     }
 
-    private func update() throws(ExitFailure) {
+    private func updateClusterFile() throws(ExitFailure) {
         let former = try ParsedFile(path: path)
         let preview = try node.preview()
         guard SingleNodeFile.isManagedByOptions(former.cluster), SingleNodeFile.isManagedByOptions(preview.cluster) else {
             return try checkOptionsAgainstFile(preview)
         }
-        let file = try SingleNodeFile.changed(former, by: settings, path: path)
+        let file = try SingleNodeFile.updatedFile(former, by: settings, path: path)
         try checkLogin(file.cluster, at: file.cluster.nodes[0].client, isManagedByOptions: true)
         guard file.text != former.text else { return }
         // Lock the directory, since a node that is running in it would adopt the new users immediately.

@@ -32,7 +32,7 @@ enum SingleNodeFile {
     }
 
     /// Returns a single node's cluster file with `settings` applied. It keeps an operator's own users. `path` is used in error messages.
-    static func changed(_ former: ParsedFile, by settings: SingleNodeSettings, path: String) throws(ExitFailure) -> ParsedFile {
+    static func updatedFile(_ former: ParsedFile, by settings: SingleNodeSettings, path: String) throws(ExitFailure) -> ParsedFile {
         let file = try ParsedFile(text: text(of: former, with: settings.login), name: path)
         let node = file.cluster.nodes[0]
         let client = Address(host: settings.host ?? node.client.host, port: settings.port ?? node.client.port)
@@ -58,7 +58,7 @@ enum SingleNodeFile {
             }
             let all: [(name: String, value: String?)] = [
                 ("datacenter", node.datacenter), ("peer", peer.description), ("client", client.description), ("http", http?.description),
-                ("sentinel", sentinel?.description), ("socket", socket?.path), ("socket-mode", socket?.modeText),
+                ("sentinel", sentinel?.description), ("socket", socket?.path), ("socket-mode", socket?.octalMode),
             ]
             let fields = all.compactMap { name, value in value.map { "\(name): \(JSONText.of($0))" } }
             rows.set("nodes/\(node.name)", to: "{ \(fields.joined(separator: ", ")) }")

@@ -14,11 +14,11 @@ package struct SingleNodeSettings {
     package let sentinelPort: Int?
     let clusterMode: ClusterMode?
     package let login: Login?
-    /// The absolute path of the Unix socket, or `noSocket` to close it.
+    /// The absolute path of the Unix socket, or `noSocketKeyword` to close it.
     private let socketPath: String?
     private let socketMode: UInt32?
 
-    private static let noSocket: String = "none"
+    private static let noSocketKeyword: String = "none"
 
     package init(
         host: String?, port: Int?, httpPort: Int?, sentinelPort: Int?, socket: String?, socketMode: String?, clusterMode: String?,
@@ -34,8 +34,8 @@ package struct SingleNodeSettings {
         guard 0...65_535 ~= sentinelPort ?? 0 else {
             throw .usage("--sentinel-port or DECREE_SENTINEL_PORT goes from 1 to 65535, or is 0 for none")
         }
-        let path = socket.map { $0 == Self.noSocket || $0.isEmpty ? $0 : URL(fileURLWithPath: $0).path }
-        if let path, path != Self.noSocket, let problem = UnixSocket.problem(withPath: path) {
+        let path = socket.map { $0 == Self.noSocketKeyword || $0.isEmpty ? $0 : URL(fileURLWithPath: $0).path }
+        if let path, path != Self.noSocketKeyword, let problem = UnixSocket.problem(withPath: path) {
             throw .usage("--socket or DECREE_SOCKET: \(problem)")
         }
         if let socketMode, let problem = UnixSocket.problem(withMode: socketMode) {
@@ -60,6 +60,6 @@ package struct SingleNodeSettings {
             guard socketMode == nil else { throw .usage("--socket-mode needs a socket: give --socket or DECREE_SOCKET") }
             return nil
         }
-        return path == Self.noSocket ? nil : UnixSocket(path: path, mode: socketMode ?? former?.mode ?? UnixSocket.defaultMode)
+        return path == Self.noSocketKeyword ? nil : UnixSocket(path: path, mode: socketMode ?? former?.mode ?? UnixSocket.defaultMode)
     }
 }

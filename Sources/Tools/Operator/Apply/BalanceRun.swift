@@ -14,9 +14,9 @@ package struct BalanceRun {
     /// The nodes of `--drain`. If there are any, the advice is only to drain them.
     private let nodesToDrain: [String]
     /// When this process last split each shard. A shard's files shrink only some minutes after a split.
-    private var splitAt: [String: Int] = [:]
+    private var lastSplitTimes: [String: Int] = [:]
     /// Why an advised split failed. It is thrown after the rest of the advice was carried out.
-    private var failedSplit: ExitFailure?
+    private var splitFailure: ExitFailure?
 
     private static let secondsBetweenSplits: Int = 3600
 
@@ -27,7 +27,7 @@ package struct BalanceRun {
         self.access = access
     }
 
-    package mutating func advise() throws(ExitFailure) {
+    package mutating func printAdvice() throws(ExitFailure) {
         let (file, status): (ParsedFile, ClusterStatus) = try currentFileAndStatus()
         if try rowsWithAdvice(file, status) != file.rows {
             printNow("write this into \(path), and run decree apply for \(status.title(access))")
@@ -37,9 +37,9 @@ package struct BalanceRun {
     /// Writes the advice into the cluster file, and applies the file. The file must match the running cluster, or else this would also
     /// apply an operator's pending edits, or revert applied ones.
     package mutating func apply(waitSeconds: Int) throws(ExitFailure) {
-        failedSplit = nil
+        splitFailure = nil
         try carryOutAdvice(waitSeconds: waitSeconds)
-        if let failedSplit { throw failedSplit }
+        if let splitFailure { throw splitFailure }
     }
 
     private mutating func carryOutAdvice(waitSeconds: Int) throws(ExitFailure) {
@@ -139,10 +139,10 @@ package struct BalanceRun {
             case .nodes(let shard, let nodes):
                 rows.change(shard: shard, dropping: ["replicas"], adding: ["nodes: [\(nodes.joined(separator: ", "))]"])
             case .leader(let shard, let node): rows.change(shard: shard, adding: ["leader: \(node)"])
-            case .split(let shard, _) where time(nil) >= (splitAt[shard] ?? 0) + Self.secondsBetweenSplits:
+            case .split(let shard, _) where time(nil) >= (lastSplitTimes[shard] ?? 0) + Self.secondsBetweenSplits:
                 do { try split(shard, of: file.cluster, in: &rows, status) } catch {
                     printNow("\(error)")
-                    failedSplit = failedSplit ?? error
+                    splitFailure = splitFailure ?? error
                 }
             case .split: break
             }
@@ -179,6 +179,6 @@ package struct BalanceRun {
             printNow("  \(shard): \(value)")
             rows.set("shards/\(shard)", to: value, after: name)
         }
-        splitAt[name] = time(nil)
+        lastSplitTimes[name] = time(nil)
     }
 }

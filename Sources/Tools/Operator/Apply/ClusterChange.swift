@@ -14,7 +14,7 @@ package struct ClusterChange {
     private let access: NodeAccess
     let map: MapChange
     private let waitSeconds: Int
-    private var changes: ShardChanges
+    private var shardChanges: ShardChanges
 
     private static let pollMilliseconds: UInt32 = 300
     private static let electionSecondsMax: Int = 10
@@ -33,7 +33,7 @@ package struct ClusterChange {
         cluster = map.file.cluster
         if let epoch, epoch != map.former.epoch, map.former.rows != map.file.rows { throw ClusterMap.conflict }
         self.waitSeconds = waitSeconds
-        changes = ShardChanges(to: cluster, output: printNow)
+        shardChanges = ShardChanges(to: cluster, output: printNow)
     }
 
     /// Prints the plan. Returns false if there is nothing to do.
@@ -41,15 +41,16 @@ package struct ClusterChange {
         let status = try statusAfterElections()
         try checkPlan(status)
         // New nodes can join only once the map has them.
-        if let blocker = missingMajority(status, among: map.running) { throw .unavailable(blocker) }
+        if let blocker = majorityLossReason(status, among: map.running) { throw .unavailable(blocker) }
         // Leave out new shards, which are created directly on their target nodes.
         let known = Set(map.running.shards.map(\.name))
-        let moves = changes.moves(status).filter { known.contains($0.shard) || !$0.currentMembers.isEmpty }
-        let leaders = changes.leaderMoves(status).map { "\($0.shard): \($0.line)" }
+        let moves = shardChanges.moves(status).filter { known.contains($0.shard) || !$0.currentMembers.isEmpty }
+        let leaders = shardChanges.pendingHandovers(status).map { "\($0.shard): \($0.line)" }
         let lines =
-            map.plan + removals.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
+            map.plan + removals.plan + shardChanges.keyMoves(status).map(\.description) + moves.map(\.description) + leaders
+            + warnings(status)
         printNow("using \(status.title(access))")
-        for line in lines + ClusterFindings.risks(of: cluster).map({ "warning: \($0)" }) { printNow(line) }
+        for line in lines + ClusterFindings.applyWarnings(of: cluster).map({ "warning: \($0)" }) { printNow(line) }
         if lines.isEmpty, let keys = status.unservedKeysMessage {
             throw .unavailable("\(keys), and no step can change that: see decree status")
         }
@@ -66,12 +67,12 @@ package struct ClusterChange {
         }
         try cancelSplits()
         try map.run()
-        try map.wait { missingMajority(map.status(), among: cluster) }
+        try map.wait { majorityLossReason(map.status(), among: cluster) }
         var deadline = Deadline(Double(waitSeconds))
         while true {
             let status = map.status().includingMapAsShard
             guard status.newestMap?.epoch ?? 0 <= map.next.epoch else { throw ClusterMap.conflict }
-            guard let round = changes.advance(status, at: time(nil), ask: commandSender(status)) else {
+            guard let round = shardChanges.advance(status, at: time(nil), ask: commandSender(status)) else {
                 try finishAddedShards()
                 try map.finish()
                 printNow("every shard is where \(path) wants it")
@@ -97,13 +98,13 @@ package struct ClusterChange {
         let map = map
         try map.wait {
             let status = map.status()
-            let left = changes.deleteRemovedShards(status, commandSender(status))
+            let left = shardChanges.deleteRemovedShards(status, commandSender(status))
             return left.isEmpty ? nil : "a node still has the files of \(NameList.text(left)): run this again"
         }
     }
 
     private func warnings(_ status: ClusterStatus) -> [String] {
-        let unreachable = cluster.nodes.map(\.name).filter { !status.answers($0) }.joined(separator: ", ")
+        let unreachable = cluster.nodes.map(\.name).filter { !status.hasAnswered($0) }.joined(separator: ", ")
         guard cluster.shards.count > map.running.shards.count, !unreachable.isEmpty else { return [] }
         return ["new shards wait for \(unreachable); until then commands for all keys, like SCAN, fail"]
     }
@@ -122,7 +123,7 @@ package struct ClusterChange {
         let deadline = Deadline(Double(min(waitSeconds, Self.electionSecondsMax)))
         while true {
             let status = map.status().includingMapAsShard
-            let awaited = removals.awaitedMoves(status) + cluster.shards.compactMap { awaitedSplit(before: $0, status) }
+            let awaited = removals.movesBlockingRemoval(status) + cluster.shards.compactMap { awaitedSplit(before: $0, status) }
             let unknown = awaited.filter { move in !move.isReported && map.running.shards.contains { $0.name == move.shard } }
             if unknown.isEmpty || !deadline.pause(milliseconds: Self.pollMilliseconds) {
                 guard let move = unknown.first(where: { $0.leader == nil }) else { return status }
@@ -186,9 +187,9 @@ package struct ClusterChange {
     }
 
     /// Returns a message if a replica move would leave a shard without a reachable majority. Nodes not in `known` count as reachable.
-    private func missingMajority(_ status: ClusterStatus, among known: ClusterDescription) -> String? {
-        for move in changes.moves(status) where formerMembers(in: move, status) != nil {
-            let unreachable = move.wanted.filter { !status.answers($0) && known.node(named: $0) != nil }
+    private func majorityLossReason(_ status: ClusterStatus, among known: ClusterDescription) -> String? {
+        for move in shardChanges.moves(status) where formerMembers(in: move, status) != nil {
+            let unreachable = move.wanted.filter { !status.hasAnswered($0) && known.node(named: $0) != nil }
             guard unreachable.count * 2 >= move.wanted.count else { continue }
             return
                 "\(move.shard) would lose its majority: \(unreachable.joined(separator: ", ")) do not answer; start them, and run this again"
@@ -205,7 +206,7 @@ package struct ClusterChange {
         guard !removedNodes.isEmpty else { return }
         try map.wait {
             let status = ClusterStatus.gather(map.running, access).includingMapAsShard
-            guard changes.moveMap(of: map.running, awayFrom: removedNodes, status, ask: commandSender(status)) else { return nil }
+            guard shardChanges.moveMap(of: map.running, awayFrom: removedNodes, status, ask: commandSender(status)) else { return nil }
             return "the map has not left \(removedNodes.joined(separator: ", ")): check decree status, and run this again"
         }
     }

@@ -16,7 +16,7 @@ package struct KeyMove: Hashable, Sendable {
     /// Creates the move of keys into `shard`, which is split off from another shard. Nil if `shard` already has its keys.
     package init?(splitOff shard: ShardDescription, of cluster: ClusterDescription, _ status: ClusterStatus) {
         guard let source = shard.source.flatMap({ cluster.history[$0] }), !source.isRemoved else { return nil }
-        let keys = cluster.history.isTarget(shard) ? cluster.history.firstRange(of: shard) : shard.keys
+        let keys = cluster.history.isMergeTarget(shard) ? cluster.history.initialRange(of: shard) : shard.keys
         self.init(keys, from: source.name, to: shard.name, isMerge: false, status)
     }
 

@@ -19,7 +19,7 @@ struct MapChange {
     private let access: NodeAccess
     private let waitSeconds: Int
     /// The file's effect on each node that answered, by name.
-    private let effects: [String: ClusterFileEffect]
+    private let effectByNode: [String: ClusterFileEffect]
     private let reads: ReadsChange
 
     /// How long to retry reading the map. A new cluster needs time to create it, and an election takes time too.
@@ -42,7 +42,7 @@ struct MapChange {
         }
         func gather() -> ClusterStatus { .gather(given.cluster, access, at: present) }
         do throws(ExitFailure) { try Self.checkNodes(gather(), path) } catch { throw endpointFailure ?? error }
-        let (node, json) = try Self.askMap([], access, seconds: min(waitSeconds, Self.readTimeoutSeconds), status: gather)
+        let (node, json) = try Self.sendMapCommand([], access, seconds: min(waitSeconds, Self.readTimeoutSeconds), status: gather)
         let former = try ClusterMap(json: json.text ?? "")
         let running =
             if former.epoch > ClusterMap.firstEpoch { try former.rows.cluster(source: "the map") } else {
@@ -60,14 +60,14 @@ struct MapChange {
         reads = ReadsChange(from: running, to: given.cluster)
         let file = try RememberedRows.add(of: running, to: given, name: path)
         self.file = file
-        var effects: [String: ClusterFileEffect] = [:]
+        var effectByNode: [String: ClusterFileEffect] = [:]
         for node in status.nodes where node.status != nil {
-            effects[node.name] = try Self.effect(of: file, path, on: node.name, status, access)
+            effectByNode[node.name] = try Self.effect(of: file, path, on: node.name, status, access)
         }
         // After a recovery, write the map even if it is unchanged, since only a new epoch clears the recovery warning.
         let isInMap =
             former.rows == file.rows && status.newestMap?.isRecovered != true
-            && (former.change != nil || effects.values.allSatisfy { $0 == .same })
+            && (former.change != nil || effectByNode.values.allSatisfy { $0 == .same })
         // Take the highest known epoch. If the map was lost and recreated, a node may remember a higher epoch than the map has.
         let newestEpoch = max(former.epoch, status.newestMap?.epoch ?? 0)
         let keys = file.rows.keys(changedSince: former.rows)
@@ -76,7 +76,7 @@ struct MapChange {
         next = isInMap && newestEpoch == former.epoch ? former : ClusterMap(epoch: newestEpoch + 1, rows: file.rows, change: change)
         self.former = former
         self.running = running
-        self.effects = effects
+        self.effectByNode = effectByNode
     }
 
     /// The plan's lines. Empty if the map and all nodes already have the file.
@@ -88,8 +88,8 @@ struct MapChange {
             lines += [former.rows.values[key].map { "- \(key): \($0)" }, next.rows.values[key].map { "+ \(key): \($0)" }].compactMap(\.self)
         }
         lines += reads.plan
-        let live = names(.live).joined(separator: ", ")
-        let restarted = names(.restart).joined(separator: ", ")
+        let live = nodeNames(.live).joined(separator: ", ")
+        let restarted = nodeNames(.restart).joined(separator: ", ")
         if !live.isEmpty { lines.append("\(live): will load \(path) while their clients stay connected") }
         if !restarted.isEmpty {
             lines.append("\(restarted): will start again for new settings, one after the other; their clients have to reconnect")
@@ -102,27 +102,29 @@ struct MapChange {
     func run() throws(ExitFailure) {
         guard next.change != nil else { return }
         // Before writing the map, wait until each node that needs a restart can be restarted safely.
-        for name in names(.restart) { try wait { status().blocker(toRestartOf: name) } }
+        for name in nodeNames(.restart) { try wait { status().blocker(toRestartOf: name) } }
         let json = JSONText.of(next)
-        if next != former { _ = try Self.askMap(["SET", "\(former.epoch)", json], access, seconds: waitSeconds, status: status) }
+        if next != former { _ = try Self.sendMapCommand(["SET", "\(former.epoch)", json], access, seconds: waitSeconds, status: status) }
         // Push the map to the nodes now. They poll for it every second, but its new addresses could disconnect them before their next poll.
         let before = status()
         for node in file.cluster.nodes { _ = try sendMapTake(node.name, [json], before) }
         var current = status()
         for name in file.cluster.nodes.map(\.name) {
-            if try deliver(json, to: name, &current) { continue }
+            if try sendMapAndAwaitRestart(json, to: name, &current) { continue }
             // Wait until some node answers. With a broken tunnel all nodes look down, and if all were skipped, they would restart together.
             try wait {
                 current = status()
                 return current.nodes.contains { $0.status != nil } ? nil : "no node answers any more: run this again"
             }
-            if try !deliver(json, to: name, &current) { printNow("\(name): does not answer, and follows the map once it runs") }
+            if try !sendMapAndAwaitRestart(json, to: name, &current) {
+                printNow("\(name): does not answer, and follows the map once it runs")
+            }
         }
     }
 
     /// Gives a node the file, and waits for its restart if it needs one. Returns false if the node does not answer.
-    private func deliver(_ json: String, to name: String, _ current: inout ClusterStatus) throws(ExitFailure) -> Bool {
-        guard current.answers(name), let effect = try Self.effect(of: file, path, on: name, current, access) else { return false }
+    private func sendMapAndAwaitRestart(_ json: String, to name: String, _ current: inout ClusterStatus) throws(ExitFailure) -> Bool {
+        guard current.hasAnswered(name), let effect = try Self.effect(of: file, path, on: name, current, access) else { return false }
         if effect == .restart { try wait { status().blocker(toRestartOf: name) } }
         guard let reply = try sendMapTake(name, [json, file.text], current) else { return false }
         if case .simple(let text) = reply, reply != .ok { printNow("\(name): \(text)") }
@@ -135,13 +137,13 @@ struct MapChange {
                 return effect == .same ? nil : "\(name) has not started with \(path): \(advice)"
             }
         }
-        if effects[name] != .same { printNow("\(name): runs with the new cluster file") }
+        if effectByNode[name] != .same { printNow("\(name): runs with the new cluster file") }
         return true
     }
 
     func finish() throws(ExitFailure) {
         guard next.change != nil else { return }
-        _ = try Self.askMap(["FINISH", "\(next.epoch)"], access, seconds: waitSeconds, status: status)
+        _ = try Self.sendMapCommand(["FINISH", "\(next.epoch)"], access, seconds: waitSeconds, status: status)
         let status = status()
         let json = JSONText.of(ClusterMap(epoch: next.epoch, rows: next.rows))
         for node in status.nodes { _ = try sendMapTake(node.name, [json], status) }
@@ -151,11 +153,11 @@ struct MapChange {
         try Deadline(Double(waitSeconds)).require(no: blocker)
     }
 
-    private func names(_ effect: ClusterFileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
+    private func nodeNames(_ effect: ClusterFileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effectByNode[$0] == effect } }
 
     /// Sends `DECREE MAP TAKE` to a node. Nil if the node does not answer.
     private func sendMapTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> Reply? {
-        guard status.answers(node) else { return nil }
+        guard status.hasAnswered(node) else { return nil }
         do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + arguments, access, seconds: Self.timeoutSeconds) } catch {
             guard error.serverReplied, error.code != .busy else { return nil }
             throw .unavailable("\(node) has not loaded \(path): \(error.reason)")
@@ -169,13 +171,13 @@ struct MapChange {
         do throws(QueryError) {
             return try status.ask(node, ["MAP", "CHECK", file.text], access, seconds: timeoutSeconds).text.flatMap(ClusterFileEffect.init)
         } catch {
-            guard error.isFinal else { return nil }
+            guard error.isPermanent else { return nil }
             throw .configuration("\(path) does not fit \(node): \(error.reason)")
         }
     }
 
     static func currentMap(_ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterMap {
-        try ClusterMap(json: askMap([], access, seconds: readTimeoutSeconds, status: { status }).reply.text ?? "")
+        try ClusterMap(json: sendMapCommand([], access, seconds: readTimeoutSeconds, status: { status }).reply.text ?? "")
     }
 
     static func cluster(of node: String, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterDescription {
@@ -203,7 +205,7 @@ struct MapChange {
     /// Gathers the status. A node that does not answer at its new address is tried at its former one.
     private static func status(_ cluster: ClusterDescription, _ running: ClusterDescription, _ access: NodeAccess) -> ClusterStatus {
         let status = ClusterStatus.gather(cluster, access)
-        let moved = running.nodes.filter { !status.answers($0.name) && cluster.node(named: $0.name)?.client ?? $0.client != $0.client }
+        let moved = running.nodes.filter { !status.hasAnswered($0.name) && cluster.node(named: $0.name)?.client ?? $0.client != $0.client }
         return moved.isEmpty ? status : .gather(cluster, access, at: Dictionary(uniqueKeysWithValues: moved.map { ($0.name, $0.client) }))
     }
 
@@ -223,7 +225,7 @@ struct MapChange {
     }
 
     /// Sends `DECREE MAP` to the map's leader, or else to any node that has received a map, until there is a definite answer.
-    private static func askMap(
+    private static func sendMapCommand(
         _ arguments: [String], _ access: NodeAccess, seconds: Int, status gather: () -> ClusterStatus
     ) throws(ExitFailure) -> (node: String, reply: Reply) {
         let deadline = Deadline(Double(seconds))
@@ -233,7 +235,7 @@ struct MapChange {
             let informed = status.nodes.filter { $0.status?.map?.epoch ?? 0 > 0 }
             if let node = status.includingMapAsShard.leader(of: ClusterDescription.mapName) ?? informed.randomElement()?.name {
                 do throws(QueryError) { return (node, try status.ask(node, ["MAP"] + arguments, access, seconds: timeoutSeconds)) } catch {
-                    guard !error.isFinal else { throw .configuration(error.reason) }
+                    guard !error.isPermanent else { throw .configuration(error.reason) }
                     reason = "\(node): \(error)"
                 }
             }

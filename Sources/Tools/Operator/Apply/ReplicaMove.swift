@@ -54,7 +54,7 @@ package struct ReplicaMove: Hashable, Sendable {
         self.next = next
         let missing = next.filter { !currentMembers.contains($0) }
         let left = status.nodes.map(\.name).filter { !wanted.contains($0) && !currentMembers.contains($0) }
-        let isStored = status.storesWholeLog(view, shard: name)
+        let isStored = status.majorityHasWholeLog(view, shard: name)
         let preparations = missing.compactMap {
             Self.preparationStep($0, name, status, isWitness: witnesses.contains($0), isStored: isStored)
         }
@@ -62,7 +62,7 @@ package struct ReplicaMove: Hashable, Sendable {
             missing.isEmpty && currentMembers.count == next.count && members.allSatisfy(\.isVoter) && view.isConfigurationPending != true
         let change: [Step] = isSettled ? [] : [.setMembers(leader: leader)]
         let open: [Step] =
-            (preparations.isEmpty ? change : preparations) + left.compactMap { Self.cleanup($0, name, status, isStored: isStored) }
+            (preparations.isEmpty ? change : preparations) + left.compactMap { Self.cleanupStep($0, name, status, isStored: isStored) }
         steps =
             open.isEmpty
             ? status.membersLackingConfiguration(view).prefix(1).map { .wait("\($0) has yet to store who the members are") } : open
@@ -90,21 +90,21 @@ package struct ReplicaMove: Hashable, Sendable {
         guard let replica = status.replica(of: shard, on: node), replica.hasReplica else {
             return isWitness ? .addWitness(on: node) : .addReplica(on: node)
         }
-        guard replica.hasKeys != isWitness else { return cleanup(node, shard, status, isStored: isStored) }
+        guard replica.hasKeys != isWitness else { return cleanupStep(node, shard, status, isStored: isStored) }
         // A former member's replica can't rejoin the group, so remove it. An empty replica is added afterwards.
-        return replica.isDispensable == true && replica.chosenUpTo > 0 ? removal(from: node, isStored: isStored) : nil
+        return replica.isDispensable == true && replica.chosenUpTo > 0 ? removalStep(from: node, isStored: isStored) : nil
     }
 
     /// The step that removes a leftover replica from a node that is neither a current nor a future member.
-    private static func cleanup(_ node: String, _ shard: String, _ status: ClusterStatus, isStored: Bool) -> Step? {
+    private static func cleanupStep(_ node: String, _ shard: String, _ status: ClusterStatus, isStored: Bool) -> Step? {
         if status.replica(of: shard, on: node)?.isCheckingTable == true { return .wait("\(node) checks its table") }
-        if status.replica(of: shard, on: node)?.stoppedByDamage != nil { return removal(from: node, isStored: isStored) }
+        if status.replica(of: shard, on: node)?.stoppedByDamage != nil { return removalStep(from: node, isStored: isStored) }
         guard let replica = status.replica(of: shard, on: node), replica.hasReplica else { return nil }
         guard replica.isDispensable == true else { return .wait("\(node) has not heard yet that it is no longer a member") }
-        return removal(from: node, isStored: isStored)
+        return removalStep(from: node, isStored: isStored)
     }
 
-    private static func removal(from node: String, isStored: Bool) -> Step {
+    private static func removalStep(from node: String, isStored: Bool) -> Step {
         isStored ? .removeReplica(on: node) : .wait("\(node) keeps its replica until most members have the whole log")
     }
 
@@ -129,7 +129,7 @@ package struct ReplicaMove: Hashable, Sendable {
 extension ClusterStatus {
     /// Whether a majority of the current voters has stored every slot that former members voted on. Only then can the group recover without
     /// the former members' files.
-    func storesWholeLog(_ leader: StatusDocument.Shard, shard: String) -> Bool {
+    func majorityHasWholeLog(_ leader: StatusDocument.Shard, shard: String) -> Bool {
         let voters = (leader.members ?? []).filter(\.isVoter)
         let complete = voters.filter { replica(of: shard, on: $0.node)?.hasStoredConfiguration(of: leader) == true }
         // With witnesses, require this of every full replica: a new witness lacks the older slots, so it can't pass them on.

@@ -19,7 +19,7 @@ package struct ShardChanges {
     private let cluster: ClusterDescription
     private var progress: ProgressLines
     /// Why each shard was blocked in the last round. Most causes are transient, so only one that repeats is printed.
-    private var blockers: [String: String] = [:]
+    private var blockReasonByShard: [String: String] = [:]
     /// For each shard, the second at which its number of copied keys was last printed.
     private var keyCountPrintedAt: [String: Int] = [:]
     /// The `[shard, node]` pairs for which the node is known to have deleted its replica of a removed shard.
@@ -27,7 +27,7 @@ package struct ShardChanges {
 
     private static let secondsBetweenCounts: Int = 5
     /// The most concurrent moves. Each copies a whole table, and every node has other work to do.
-    private static let movesMax: Int = 4
+    private static let concurrentMovesMax: Int = 4
     private static let timeoutSeconds: Int = 5
     /// The timeout for removing a replica. The node first lets its clients' commands finish.
     private static let removalTimeoutSeconds: Int = 30
@@ -45,14 +45,14 @@ package struct ShardChanges {
         let splitting = Set(keyMoves.flatMap { [$0.receiver, $0.source] })
         let moves = moves(status).filter { !splitting.contains($0.shard) }
         let busy = splitting.union(moves.map(\.shard))
-        let leaders = leaderMoves(status).filter { !busy.contains($0.shard) }
+        let leaders = pendingHandovers(status).filter { !busy.contains($0.shard) }
         let removals = deleteRemovedShards(status, ask)
         if busy.isEmpty, leaders.isEmpty, removals.isEmpty { return nil }
         // Moves that have begun come first.
         let begun = moves.filter { progress.lines[$0.shard] != nil }
-        let current = (begun + moves.filter { progress.lines[$0.shard] == nil }).prefix(Self.movesMax)
+        let current = (begun + moves.filter { progress.lines[$0.shard] == nil }).prefix(Self.concurrentMovesMax)
         let before = progress.lines
-        for move in keyMoves.prefix(Self.movesMax) { perform(move, status, at: second, ask) }
+        for move in keyMoves.prefix(Self.concurrentMovesMax) { perform(move, status, at: second, ask) }
         for move in current { perform(move, status, ask) }
         for (shard, line) in leaders { progress.report(line, of: shard) }
         return Round(
@@ -61,7 +61,7 @@ package struct ShardChanges {
 
     /// Takes the next steps to move the map's replicas off the nodes in `removed`. Returns false if no steps are left.
     mutating func moveMap(of running: ClusterDescription, awayFrom removed: [String], _ status: ClusterStatus, ask: SendCommand) -> Bool {
-        let move = ReplicaMove(mapGroup(among: running.nodes.filter { !removed.contains($0.name) }, status), of: running, status)
+        let move = ReplicaMove(wantedMapGroup(among: running.nodes.filter { !removed.contains($0.name) }, status), of: running, status)
         guard !move.steps.isEmpty else { return false }
         perform(move, status, ask)
         return true
@@ -79,24 +79,24 @@ package struct ShardChanges {
     }
 
     package func moves(_ status: ClusterStatus) -> [ReplicaMove] {
-        ([mapGroup(among: cluster.nodes, status)] + cluster.shards).map { ReplicaMove($0, of: cluster, status) }.filter {
+        ([wantedMapGroup(among: cluster.nodes, status)] + cluster.shards).map { ReplicaMove($0, of: cluster, status) }.filter {
             !$0.steps.isEmpty
         }
     }
 
     /// Returns where the map's replicas should be. Unreachable nodes that are not voters yet are left out, so that nothing waits for them.
-    private func mapGroup(among nodes: [NodeDescription], _ status: ClusterStatus) -> ShardDescription {
+    private func wantedMapGroup(among nodes: [NodeDescription], _ status: ClusterStatus) -> ShardDescription {
         let voters = status.mapVoters
-        return ClusterDescription.map(among: nodes.filter { status.answers($0.name) || voters.contains($0.name) })
+        return ClusterDescription.map(among: nodes.filter { status.hasAnswered($0.name) || voters.contains($0.name) })
     }
 
     private static let handoverDelaySecondsMax = 5
 
     /// Returns the leadership handovers to wait for. A leader hands over by itself to a preferred node that is running and caught up,
     /// unless that node's disk is slow, or the leader is backing off from it.
-    func leaderMoves(_ status: ClusterStatus) -> [(shard: String, line: String)] {
+    func pendingHandovers(_ status: ClusterStatus) -> [(shard: String, line: String)] {
         cluster.shards.compactMap { shard in
-            guard let wanted = shard.preferredLeader.flatMap({ cluster.node($0)?.name }), status.answers(wanted),
+            guard let wanted = shard.preferredLeader.flatMap({ cluster.node($0)?.name }), status.hasAnswered(wanted),
                 let leader = status.leader(of: shard.name), leader != wanted,
                 status.replica(of: shard.name, on: wanted)?.hasSlowDisk != true,
                 status.replica(of: shard.name, on: leader)?.handoverDelaySeconds ?? 0 <= Self.handoverDelaySecondsMax
@@ -111,7 +111,7 @@ package struct ShardChanges {
     mutating func deleteRemovedShards(_ status: ClusterStatus, _ ask: SendCommand) -> [String] {
         cluster.removedShards.map(\.name).filter { shard in
             var isLeft = false
-            for node in cluster.nodes.map(\.name) where status.answers(node) && !deletedReplicas.contains([shard, node]) {
+            for node in cluster.nodes.map(\.name) where status.hasAnswered(node) && !deletedReplicas.contains([shard, node]) {
                 // A node that still lists the shard has not adopted the new map yet.
                 if status.replica(of: shard, on: node) == nil,
                     case .success = ask(node, ["REPLICA", "REMOVE", shard], Self.removalTimeoutSeconds)
@@ -139,7 +139,7 @@ package struct ShardChanges {
     private mutating func perform(_ move: KeyMove, _ status: ClusterStatus, at second: Int, _ ask: SendCommand) {
         var line = "\(move.source) has no leader at the moment"
         let awaited = Set(status.nodes.flatMap { status.replica(of: move.receiver, on: $0.name)?.waitingFor ?? [] }).filter {
-            !status.answers($0)
+            !status.hasAnswered($0)
         }
         if !awaited.isEmpty, status.leader(of: move.receiver) == nil {
             line = "waits for \(awaited.sorted().joined(separator: ", ")): a new shard begins once all nodes answer"
@@ -178,10 +178,10 @@ package struct ShardChanges {
             case .wait(let text): blocker = text
             }
         }
-        defer { blockers[move.shard] = blocker }
+        defer { blockReasonByShard[move.shard] = blocker }
         if let failure { return progress.report(failure.error, from: failure.node, of: move.shard) }
         if let blocker, line.isEmpty {
-            guard blockers[move.shard] == blocker else { return }
+            guard blockReasonByShard[move.shard] == blocker else { return }
             line = blocker
         }
         progress.report(line, of: move.shard)

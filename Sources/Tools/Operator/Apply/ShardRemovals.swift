@@ -38,11 +38,11 @@ package struct ShardRemovals {
         for shard in shards where !shard.isSplitCancelled && runningShardWithSameTarget(shard) == nil {
             return "\(shard.name) has not been merged yet: \(advice)"
         }
-        return awaitedMoves(status).first.map { "keys have yet to move from \($0.source) to \($0.receiver): \(advice)" }
+        return movesBlockingRemoval(status).first.map { "keys have yet to move from \($0.source) to \($0.receiver): \(advice)" }
     }
 
     /// Returns, for each merged shard, the first unfinished split or merge that must end before the shard can be removed.
-    func awaitedMoves(_ status: ClusterStatus) -> [KeyMove] {
+    func movesBlockingRemoval(_ status: ClusterStatus) -> [KeyMove] {
         shards.filter { !$0.isSplitCancelled }.compactMap(runningShardWithSameTarget).compactMap { known in
             let receivers = [known] + running.history.receivers(of: known)
             let splits = receivers.compactMap { KeyMove(splitOff: $0, of: running, status) }

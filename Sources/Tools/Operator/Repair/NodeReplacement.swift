@@ -64,8 +64,8 @@ package struct NodeReplacement {
 
     /// Returns advice, after the timeout, if the node votes in all its shards but some of them restarted empty and still do not serve.
     private func adviceForEmptyShards(_ steps: [(String, Step)], _ status: ClusterStatus) -> String? {
-        let empty = steps.filter { $0.1 == .beganEmpty }.map(\.0)
-        guard !empty.isEmpty, steps.allSatisfy({ [.votes, .beganEmpty].contains($0.1) }) else { return nil }
+        let empty = steps.filter { $0.1 == .shardRestartedEmpty }.map(\.0)
+        guard !empty.isEmpty, steps.allSatisfy({ [.votes, .shardRestartedEmpty].contains($0.1) }) else { return nil }
         let problem = "\(node) votes, but \(empty.joined(separator: ", ")) has begun empty, and serves nothing"
         guard !beginsEmptyShards else { return "\(problem): see decree status" }
         return "\(problem): start the node with its former directory, restore a backup, or add --empty to give those keys up"
@@ -89,7 +89,7 @@ package struct NodeReplacement {
     package enum Step: Hashable {
         case votes
         /// The node votes in a shard that lost all its replicas, and does not serve again yet.
-        case beganEmpty
+        case shardRestartedEmpty
         /// The directory belonged to a voter, and has lost its promises. It can't become a member again.
         case lostPromises
         /// The node needs a new replica: its cluster file placed the shard elsewhere, or gave the node another role than the group does.
@@ -103,7 +103,7 @@ package struct NodeReplacement {
         case awaitsConfiguration
         case noLeader
         /// The node does not answer, or does not know the shard yet.
-        case noReport
+        case noStatus
     }
 
     /// Returns the shards in which the node should vote. The node itself is not asked, since it may be unreachable or have an old map.
@@ -118,7 +118,7 @@ package struct NodeReplacement {
     private func step(_ shard: String, in status: ClusterStatus) -> Step { Self.step(of: node, shard, in: status) }
 
     package static func step(of node: String, _ shard: String, in status: ClusterStatus) -> Step {
-        guard let own = status.replica(of: shard, on: node) else { return .noReport }
+        guard let own = status.replica(of: shard, on: node) else { return .noStatus }
         guard let leader = status.leader(of: shard), let view = status.replica(of: shard, on: leader) else { return .noLeader }
         let member = view.members?.first { $0.node == node }
         guard own.hasReplica else { return .needsReplica(isWitness: member?.isWitness ?? false) }
@@ -129,7 +129,7 @@ package struct NodeReplacement {
         }
         if own.role == "stranger", member.isVoter || own.olderCopy != nil { return .lostPromises }
         if member.isVoter {
-            if view.rangeWaitMilliseconds != nil { return .beganEmpty }
+            if view.rangeWaitMilliseconds != nil { return .shardRestartedEmpty }
             return view.isConfigurationPending == true || !status.membersLackingConfiguration(view).isEmpty ? .awaitsConfiguration : .votes
         }
         return .catchingUp(applied: own.appliedUpTo, of: view.chosenUpTo)
@@ -139,10 +139,10 @@ package struct NodeReplacement {
         switch step {
         case .votes: progress.report("\(node) votes", of: shard)
         case .lostPromises: break
-        case .beganEmpty: progress.report("has begun empty, and serves nothing yet", of: shard)
+        case .shardRestartedEmpty: progress.report("has begun empty, and serves nothing yet", of: shard)
         case .awaitsConfiguration: progress.report("\(node) is being promoted to a voter", of: shard)
         case .noLeader: progress.report("has no leader at the moment, so this waits for an election", of: shard)
-        case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
+        case .noStatus: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchingUp(let applied, let chosen):
             let snapshotSpaceShortages = status.snapshotSpaceShortages(of: [shard])
             // Show a percentage, not a slot count: a membership change fills thousands of slots without any data.

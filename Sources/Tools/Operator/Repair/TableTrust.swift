@@ -18,7 +18,7 @@ package enum TableTrust {
         let all = status.shardNames.filter { (shard == nil || shard == $0) && status.dispute(in: $0) != nil }
         let disputed = all.filter { status.dispute(in: $0)?.tables.contains { $0.node == node } == true }
         guard !all.isEmpty else {
-            guard status.answers(node) else { throw .unavailable("\(node) does not answer, so its tables can't be compared: start it") }
+            guard status.hasAnswered(node) else { throw .unavailable("\(node) does not answer, so its tables can't be compared: start it") }
             return printNow("no table of \(node) differs from others without a majority: there is nothing to decide")
         }
         for name in disputed {

@@ -72,7 +72,7 @@ struct BackupCheck {
             let key = stretch.keys.lower
             let way: [(name: String, transfers: KeyTransfers)] = stretch.holders.compactMap { cluster.history[$0]?.name }.compactMap {
                 name in
-                transfers[name].flatMap { $0.incoming == nil ? nil : (name, $0) }
+                transfers[name].flatMap { $0.initialTransfer == nil ? nil : (name, $0) }
             }
             // No keys move below the feature level that has key ranges.
             guard way.first?.transfers.hasReceived(KeyBounds(stretch.keys)) == true else { continue }

@@ -44,7 +44,7 @@ struct LostGroup {
             let last = try ClientConnection(director).insist(Request(["GET", key])).value.number ?? 0
             try director.expect(last >= highest[key] ?? Self.firstCount, "lost group: \(key) ends at \(last), below an acknowledged count")
         }
-        guard lost.source == nil, lost.target == nil, !map.history.isTarget(lost) else { return }
+        guard lost.source == nil, lost.target == nil, !map.history.isMergeTarget(lost) else { return }
         for family in plan.families(in: lost.keys) { try ClientConnection(director).insist(Request(["INCR", ClusterPlan.letter(family)])) }
     }
 

@@ -38,7 +38,7 @@ final class SimulatedHost {
     /// The answer to `DECREE STATUS`.
     var status: StatusDocument {
         StatusComposer(table.groups.cluster).document(of: node.description) { group in
-            StatusComposer.Group(report: process.shards[simulation.ordinal(of: group.id)].openServer?.report)
+            StatusComposer.GroupInfo(report: process.shards[simulation.ordinal(of: group.id)].openServer?.report)
         }
     }
 

@@ -67,7 +67,7 @@ final class SimulatedMapDriver {
         guard map == plan.storedMap(epoch) else { return simulation.fail("map: \(node.id) reads rows that epoch \(epoch) does not have") }
         guard case .adopt = MapUpdate(map, atEpoch: node.epoch + ClusterMap.firstEpoch) else { return followNext() }
         do throws(ExitFailure) {
-            try MapAdoption.check(from: table.groups.cluster, to: plan.maps[epoch], at: node.description)
+            try MapAdoption.checkTransition(from: table.groups.cluster, to: plan.maps[epoch], at: node.description)
         } catch {
             return simulation.fail("map: \(node.id) refuses epoch \(epoch): \(error)")
         }
@@ -93,8 +93,8 @@ final class SimulatedMapDriver {
             shards.prepare(adoption.groups)
             next()
         case .addReplica(let ordinal): shards.addReplica(ordinal) { _ in next() }
-        case .route:
-            shards.route()
+        case .routeToNewShards:
+            shards.routeToNewShards()
             routedEpoch = node.epoch
             next()
         }

@@ -47,7 +47,7 @@ extension SimulatedReplicas: ShardHostPort {
             settings, procedures: front.engine.port(for: settings.possiblyServedKeyRanges, on: front.loop), client: client)
     }
 
-    func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
+    func makeShardAccess(settings: ShardServer.Settings) -> ShardAccess {
         let access = AccessProcess(process)
         let shard = ShardAccess(settings: settings, network: access, timing: access)
         access.shard = shard
@@ -103,7 +103,7 @@ extension SimulatedReplicas: ShardHostPort {
         afterDiskDelay { completion(.success(())) }
     }
 
-    func perform(_ request: NodeRequest, completion: @escaping (AdministrationReply) -> Void) {
+    func perform(_ request: NodeAdminRequest, completion: @escaping (AdministrationReply) -> Void) {
         completion(.refused("ERR a simulated node has no cluster file"))
     }
 

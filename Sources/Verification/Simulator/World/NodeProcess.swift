@@ -136,7 +136,7 @@ final class NodeProcess {
 
     /// The cluster's identity, as the node's transport gets it.
     var clusterIdentity: UInt64 {
-        shards.first { $0.description.id == simulation.cluster.history.identifyingShard }?.openServer?.genesisChecksum ?? 0
+        shards.first { $0.description.id == simulation.cluster.history.shardIdentifyingCluster }?.openServer?.genesisChecksum ?? 0
     }
 
     /// Starts the storage work that the servers requested while they were created, and the node's heartbeats.

@@ -120,7 +120,7 @@ final class ShardProcess {
             paxosSettings: process.groupSettings,
             limits: simulation.limits.shard, shardsReceivingKeys: history.receivers(of: description),
             mergeTarget: history.target(of: description),
-            initialKeyRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
+            initialKeyRange: simulation.options.movesKeys ? cluster.history.initialRange(of: description) : nil)
         let server = startServer(settings, procedures: self, client: ShardClients.init)
         server?.clusterMapBecameKnown(isDirectoryClaimed: true)
         server?.executorOfOtherShard = { [weak process] in process?.anyRouter?.directShardExecutor($0) }
@@ -291,9 +291,9 @@ extension ShardProcess: LedgerPort, TablePort {
 
     func dropOldestReads(keeping count: Int) { stores?.table.dropOldestReads(keeping: count) }
 
-    func readOnView(_ query: Query, at time: ReadTime) {
+    func readOnSeparateThread(_ query: Query, at time: ReadTime) {
         simulation.count("long read on a view")
-        stores?.table.readOnView(query, at: time)
+        stores?.table.readOnSeparateThread(query, at: time)
     }
 
     func run(_ job: any TableJob) { stores?.table.run(job) }
@@ -452,7 +452,7 @@ extension ServiceMessage {
     fileprivate var needsRows: Bool {
         switch self {
         case .tableHash, .rowsHash, .changes, .outcome: true
-        case .snapshotChunk(let chunk): LogStart(bytes: chunk.bytes) == nil
+        case .snapshotChunk(let chunk): WitnessLogStart(bytes: chunk.bytes) == nil
         default: false
         }
     }

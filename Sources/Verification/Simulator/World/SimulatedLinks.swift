@@ -55,7 +55,8 @@ final class SimulatedLinks {
         // A proxy may reset the streams of a live leader. That matters where its heartbeats are lost as well.
         let isCut = peers.contains { simulation.network.isCut(link(node, $0), .datagrams) }
         if isCut, random.isTrue(perMille: 500) { closeStreams(to: node) }
-        let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachabilityTimeout) ?? false }.map(\.id)
+        let nodes = peers.filter { health[link(node, $0)]?.hasWorkingStreams(at: now, within: Self.limits.reachabilityTimeout) ?? false }
+            .map(\.id)
         // Each probe carries a hello. A link with few messages would otherwise stay at the first wire version for many seconds.
         for peer in peers where nodes.contains(peer.id) { simulation.transport.sayHello(node, peer, perMille: 1000) }
         guard told[node.id]?.process != process.number || told[node.id]?.nodes ?? [] != nodes else { return }

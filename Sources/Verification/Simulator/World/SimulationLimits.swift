@@ -16,7 +16,7 @@ struct SimulationLimits {
     /// The cache budget that a node's tables share. With the largest value, all tables count as small and soon release their shares.
     var cacheBytes: Int?
     /// If nil, a table's files are synced and truncated in one step.
-    var pacing: FileLayer.Pacing?
+    var pacing: FileLayer.WritePacing?
 
     var checkpointFrames: Int {
         get { storage.ledgerFramesPerCheckpoint }
@@ -53,7 +53,7 @@ struct SimulationLimits {
         drawLog(&random)
         if !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
         if seed.isMultiple(of: 3) {
-            pacing = FileLayer.Pacing(bytesPerSync: 64 << 10, bytesPerTruncation: 40 << 10, sleepsAfterSync: false)
+            pacing = FileLayer.WritePacing(bytesPerSync: 64 << 10, bytesPerTruncation: 40 << 10, sleepsAfterSync: false)
         }
         // With a small instruction budget, the longer scripts or all of them run on their own thread.
         shard.procedureInstructionsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])

@@ -6,7 +6,7 @@ import Synchronization
 package final class SnapshotRegistry: Sendable {
     fileprivate struct State {
         /// For each snapshot file that is being written, by path: the bytes written so far, and the bytes still to come.
-        var claimedBytesByPath: [String: (written: UInt64, remaining: UInt64)] = [:]
+        var reservedBytesByPath: [String: (written: UInt64, remaining: UInt64)] = [:]
         /// The snapshots that may be deleted, by the path of their folder. Each list has the oldest first.
         var deletableSnapshotsByFolder: [String: [SnapshotSpaceAllocator.DeletableSnapshot]] = [:]
     }
@@ -26,7 +26,7 @@ struct SnapshotSpaceAllocator: Sendable {
         let byteCount: UInt64
         let isInTransfer: Bool
         let isOfferedForTransfer: Bool
-        let reportDeletion: @Sendable (String) -> Void
+        let onDeletion: @Sendable (String) -> Void
     }
 
     /// The free inodes required to begin a snapshot. The snapshot uses up to four, and the rest is left for write-ahead logs and the node's
@@ -53,16 +53,16 @@ struct SnapshotSpaceAllocator: Sendable {
 
     /// Reserves disk space for the snapshot file at `path` to grow to `byteCount`, or renews the reservation. If that frees enough, it
     /// deletes snapshots that are not being transferred. Returns nil on success. On failure it returns how much more space a new attempt
-    /// needs, and the caller must delete the file and call `releaseClaimedSpace`.
-    func claimSpace(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
+    /// needs, and the caller must delete the file and call `releaseReservedSpace`.
+    func reserveSpace(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
         registry.state.withLock { state in
             let folder = FileSystem.parentDirectory(of: path)
             guard let free = fileSystem.freeBytes(in: folder) else { return nil }
-            let isNew = state.claimedBytesByPath[path] == nil
+            let isNew = state.reservedBytesByPath[path] == nil
             // Cap the size, since it may come from a peer, and the additions below must not overflow.
             let remaining = min(byteCount - min(written, byteCount), 1 << 50)
             let toContinue = freeBytesToKeepSnapshots + remaining
-            let toBegin: UInt64 = state.claimedBytesByPath.reduce(toContinue + reserve.extraFreeBytesToStartSnapshot) {
+            let toBegin: UInt64 = state.reservedBytesByPath.reduce(toContinue + reserve.extraFreeBytesToStartSnapshot) {
                 $1.key == path ? $0 : $0 + $1.value.remaining
             }
             let needed = isNew ? toBegin : toContinue
@@ -74,12 +74,12 @@ struct SnapshotSpaceAllocator: Sendable {
                 return DiskShortage(missingBytes: toBegin - min(available, toBegin), missingInodes: inodes)
             }
             _ = deleteAndCountFreeBytes(idle, freeBytes: free, targetFreeBytes: needed)
-            state.claimedBytesByPath[path] = (written, remaining)
+            state.reservedBytesByPath[path] = (written, remaining)
             return nil
         }
     }
 
-    func releaseClaimedSpace(_ path: String) { registry.state.withLock { $0.claimedBytesByPath[path] = nil } }
+    func releaseReservedSpace(_ path: String) { registry.state.withLock { $0.reservedBytesByPath[path] = nil } }
 
     func setDeletableSnapshots(_ snapshots: [DeletableSnapshot], in folder: String) {
         registry.state.withLock { $0.deletableSnapshotsByFolder[folder] = snapshots.isEmpty ? nil : snapshots }
@@ -90,7 +90,7 @@ struct SnapshotSpaceAllocator: Sendable {
     @discardableResult
     func reclaimAndCountFreeBytes() -> UInt64? {
         registry.state.withLock { state in
-            guard !state.deletableSnapshotsByFolder.isEmpty || !state.claimedBytesByPath.isEmpty,
+            guard !state.deletableSnapshotsByFolder.isEmpty || !state.reservedBytesByPath.isEmpty,
                 var free = fileSystem.freeBytes(in: nodeDirectory)
             else {
                 return nil
@@ -101,7 +101,7 @@ struct SnapshotSpaceAllocator: Sendable {
                     all.filter { !$0.isInTransfer } + all.filter(\.isInTransfer), freeBytes: free, targetFreeBytes: freeBytesToKeepSnapshots
                 )
             }
-            return state.claimedBytesByPath.values.reduce(free) { $0 + $1.written }
+            return state.reservedBytesByPath.values.reduce(free) { $0 + $1.written }
         }
     }
 
@@ -128,7 +128,7 @@ struct SnapshotSpaceAllocator: Sendable {
         for snapshot in snapshots where free < needed {
             guard fileSystem.tryDeleteFile(snapshot.path) else { continue }
             free += snapshot.byteCount
-            snapshot.reportDeletion("\(snapshot.path) is deleted to make room: the table has all of its writes")
+            snapshot.onDeletion("\(snapshot.path) is deleted to make room: the table has all of its writes")
         }
         return free
     }

@@ -33,7 +33,7 @@ struct WALLimit {
     }
 
     private func isWALTooLong(_ connection: borrowing Connection) -> Bool {
-        let frames = connection.framesInLog
+        let frames = connection.walFrameCount
         guard frames >= framesAlwaysAllowed else { return false }
         let free = freeBytes(connection)
         if frames >= frameLimitOnLowDiskSpace, free ?? 0 < lowSpaceThresholdBytes { return true }

@@ -10,7 +10,7 @@ struct WALTrimmer {
     private let reserve: DiskReserve
     private let writeMemoryBudget: WriteMemoryBudget
     /// The WAL's size before the disk became full. Only growth beyond this size counts against its share of the reserve.
-    private var baselineBytes: UInt64 = 0
+    private var sizeBeforeDiskWasFull: UInt64 = 0
 
     init(ofDatabase path: String, _ environment: StorageEnvironment) {
         walPath = path + "-wal"
@@ -20,13 +20,13 @@ struct WALTrimmer {
     }
 
     /// Records the WAL's current size as the baseline for `trimIfGrown`. Call it only while the disk has free space.
-    mutating func recordBaselineSize() throws(StorageError) { baselineBytes = try fileSystem.byteCount(of: walPath) ?? 0 }
+    mutating func recordBaselineSize() throws(StorageError) { sizeBeforeDiskWasFull = try fileSystem.byteCount(of: walPath) ?? 0 }
 
     /// Empties the WAL if it holds more than its share of the reserve. If a reader prevents that, a later call tries again.
     mutating func trimIfGrown(_ connection: borrowing Connection) throws(StorageError) {
         let byteCount = try fileSystem.byteCount(of: walPath) ?? 0
-        baselineBytes = min(baselineBytes, byteCount)
+        sizeBeforeDiskWasFull = min(sizeBeforeDiskWasFull, byteCount)
         let share = reserve.walBytesKeptOnFullDisk / UInt64(2 * writeMemoryBudget.replicaCount)
-        if byteCount - baselineBytes > share, try Database.tryTruncateWAL(connection) { baselineBytes = 0 }
+        if byteCount - sizeBeforeDiskWasFull > share, try Database.tryTruncateWAL(connection) { sizeBeforeDiskWasFull = 0 }
     }
 }

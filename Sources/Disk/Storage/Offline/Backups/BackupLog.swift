@@ -3,7 +3,7 @@ import DecreeReplica
 import DecreeRows
 package import DecreeSQLite
 
-/// A backup's copy of one shard's log: consecutive chosen entries, in a plain SQLite file or in `LogSegments`. A file is open only
+/// A backup's copy of one shard's log: consecutive chosen entries, in a plain SQLite file or in `LogSegmentFiles`. A file is open only
 /// during a call, and only one batch of entries (a few megabytes) is in memory.
 ///
 /// The caller keeps track of the last valid slot, and passes it when it opens the log. Stored entries beyond that slot are overwritten.
@@ -11,7 +11,7 @@ package final class BackupLog {
     private let path: String
     private let environment: StorageEnvironment
     private let isDurable: Bool
-    private var segments: LogSegments?
+    private var segments: LogSegmentFiles?
     /// The slot just before the log's first entry.
     package let slotBeforeFirstEntry: Slot
     package private(set) var lastSlot: Slot
@@ -42,7 +42,7 @@ package final class BackupLog {
         copyCount: @escaping () -> Int = { 0 }
     ) {
         self.init(path: "\(prefix).*.log", after: start, through: last, environment: environment)
-        segments = LogSegments(prefix, environment.fileSystem, externalCopiesStarted: copyCount)
+        segments = LogSegmentFiles(prefix, environment.fileSystem, externalCopiesStarted: copyCount)
     }
 
     /// Appends the entries in a reply to `DECREE LOG READ`, and returns the last slot that the replying node has available. Returns nil if
@@ -58,12 +58,12 @@ package final class BackupLog {
     /// Appends consecutive entries, the first of which has to come right after `lastSlot`.
     package func append(_ entries: [SlottedEntry]) throws(StorageError) {
         guard let end = entries.last else { return }
-        if let segments { try segments.append(entries) } else { try insert(entries) }
+        if let segments { try segments.append(entries) } else { try insertIntoSQLiteFile(entries) }
         lastSlot = end.slot
         lastStamp = end.entry.stamp
     }
 
-    private func insert(_ entries: [SlottedEntry]) throws(StorageError) {
+    private func insertIntoSQLiteFile(_ entries: [SlottedEntry]) throws(StorageError) {
         let connection: Connection = try connect()
         try connection.execute(isDurable ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY")
         let transaction: DecreeSQLite.Transaction = try connection.begin()
@@ -107,14 +107,14 @@ package final class BackupLog {
         throws(StorageError)
     {
         var reached = first
-        while let page = try entryBatch(after: reached, through: end) {
+        while let page = try nextEntryBatch(after: reached, through: end) {
             try body(page)
             reached = page[page.count - 1].slot
         }
     }
 
     /// Returns the next few megabytes of the entries after `first` and up to `end`. Nil if there are none.
-    package func entryBatch(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry]? {
+    package func nextEntryBatch(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry]? {
         let reached = max(slotBeforeFirstEntry, first)
         guard reached < min(end, lastSlot) else { return nil }
         let page = try readEntryBatch(after: reached, through: min(end, lastSlot))

@@ -206,7 +206,7 @@ package struct BackupTable: Sendable {
         var group = try ConfigurationHistory.read(openForReading())
         // Use a nested function so that the table is closed when it returns. Only then can the write-ahead log be removed.
         func apply() throws(StorageError) {
-            let checksums = PageChecksums(PageMap(unknownBytes: try environment.fileSystem.byteCount(of: path) ?? 0))
+            let checksums = PageChecksums(PageChecksumMap(unknownBytes: try environment.fileSystem.byteCount(of: path) ?? 0))
             var table = try TableBeingOpened(
                 path: path, checksums: checksums, environment: environment, expected: state, slotsPerTableHash: .max)
             table.appliedTable.eventRecorder.onRefusedCommands = observer.onCommandsRefused

@@ -12,7 +12,7 @@ package enum ReplicaRestore {
     /// After a failure the node's `RESTORING` marker file remains, and keeps the node from starting on the leftover files.
     package static func restore(
         _ backup: String, to replica: ReplicaDirectory, environment: StorageEnvironment = .onRealFileSystem(), random: () -> UInt64
-    ) throws(StorageError) -> Origin {
+    ) throws(StorageError) -> BootstrapOrigin {
         let fileSystem = environment.fileSystem
         try fileSystem.makeDirectory(replica.path)
         guard try fileSystem.sortedDirectoryEntries(of: replica.path).isEmpty else {
@@ -27,7 +27,7 @@ package enum ReplicaRestore {
         }
         // Members compare this slot and hash at bootstrap, to confirm that they have the same backup. The hash leaves out the sessions,
         // since a restore drops them.
-        let origin = Origin(slot: contents.tableState.appliedUpTo, hash: contents.tableState.keyRowsChecksum)
+        let origin = BootstrapOrigin(slot: contents.tableState.appliedUpTo, hash: contents.tableState.keyRowsChecksum)
         guard origin.slot > .none else { throw StorageError(.other, "\(backup) holds nothing: an empty replica needs no backup") }
         let incarnation = Incarnation(random: random(), isWitness: replica.createsReplicaAsWitness)
         let expected = TableState(owner: replica.owner, incarnation: incarnation, fileGeneration: 0)

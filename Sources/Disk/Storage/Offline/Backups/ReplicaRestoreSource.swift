@@ -32,7 +32,7 @@ package struct ReplicaRestoreSource {
         }
         let table = try replica.table()
         guard table.appliedUpTo >= start else { throw .damaged(replica.ledgerPath, "it has no sound row at slot \(start)") }
-        try table.checkRows()
+        try table.verifyAllRows()
         return table.path
     }
 

@@ -71,7 +71,7 @@ package struct ReplicaSalvage {
         let newest = newestFirst[0]
         var best = (replica: newest, cost: (Int.max, Int.max))
         for replica in newestFirst where replicas.count > 1 && best.cost != (0, 0) {
-            let losses = try replica.copyTable(to: table, filledFrom: newestFirst, as: owner)
+            let losses = try replica.salvageTable(to: table, filledFrom: newestFirst, as: owner)
             let lag = replica.lastRecoverableSlot.distance(to: newest.lastRecoverableSlot)
             let isEmptied = try table.appliedPosition().keyCount == 0 && !losses.isLostKeyCountExact
             let cost = (isEmptied ? .max : losses.lostKeys.count + lag, losses.mayHaveOutdatedValues || !losses.isLostKeyCountExact ? 1 : 0)
@@ -94,7 +94,7 @@ package struct ReplicaSalvage {
             BackupLog, TableLosses
         )
     {
-        let losses = try copyTable(to: table, filledFrom: replicas, as: owner)
+        let losses = try salvageTable(to: table, filledFrom: replicas, as: owner)
         let log = BackupLog(path: logPath, after: try table.appliedPosition().slot, environment: .onRealFileSystem())
         try Self.forEachMergedEntryBatch(of: groupMemberLogs, after: log.slotBeforeFirstEntry) { (rows) throws(StorageError) in
             try log.append(rows)
@@ -102,7 +102,7 @@ package struct ReplicaSalvage {
         return (log, losses)
     }
 
-    private func copyTable(to table: BackupTable, filledFrom replicas: [ReplicaSalvage], as owner: ReplicaOwner) throws(StorageError)
+    private func salvageTable(to table: BackupTable, filledFrom replicas: [ReplicaSalvage], as owner: ReplicaOwner) throws(StorageError)
         -> TableLosses
     {
         var peers: [DamagedTable] = []

@@ -18,7 +18,7 @@ package struct TableFingerprint: Codable, Hashable, Sendable {
     }
 
     private static func fileChangeCounter(_ connection: borrowing Connection) throws(StorageError) -> Int {
-        try connection.readFile(at: 24, count: 4).reduce(0) { $0 << 8 | Int($1) }
+        try connection.readMainFile(at: 24, count: 4).reduce(0) { $0 << 8 | Int($1) }
     }
 
     /// Whether SQLite has committed to the file at `path` since this fingerprint was taken.
@@ -31,7 +31,7 @@ package struct TableFingerprint: Codable, Hashable, Sendable {
         let connection = try Database.connect(path, .immutable, vfs: nil)
         try ManualSchemaAdditions.requireUsableIndexes(connection)
         _ = try VerifiedSnapshotMetadata(path: path, vfs: nil)
-        try FileStructure.requireExpectedPageSize(connection)
+        try SQLiteStructureCheck.requireExpectedPageSize(connection)
         return try TableFingerprint(connection).rows == rows
     }
 }

@@ -15,7 +15,7 @@ package final class WriteHistoryDatabase {
         let slot: Slot
         let indexInLogEntry: Int
         /// The `POSITION` in the command's displayed id, `SHARD:SLOT.POSITION`. Nil if the id is just `SHARD:SLOT`.
-        let displayedPosition: Int?
+        let positionInSlot: Int?
         let stamp: Stamp
         let originNodeName: String?
         let writtenKeys: WrittenKeys
@@ -29,7 +29,7 @@ package final class WriteHistoryDatabase {
         ) {
             slot = origin.slot
             stamp = origin.stamp
-            displayedPosition = origin.position
+            positionInSlot = origin.position
             self.indexInLogEntry = indexInLogEntry
             self.originNodeName = originNodeName
             self.writtenKeys = writtenKeys
@@ -80,7 +80,7 @@ package final class WriteHistoryDatabase {
             try commands.run(
                 with: id, Int64(clamping: row.stamp.rawValue), row.originNodeName ?? "", row.displayText, shard,
                 Int64(clamping: row.slot.rawValue),
-                row.redisSyntaxText, Int64(row.indexInLogEntry), Int64(row.displayedPosition ?? -1), row.commandName ?? "")
+                row.redisSyntaxText, Int64(row.indexInLogEntry), Int64(row.positionInSlot ?? -1), row.commandName ?? "")
             switch row.writtenKeys {
             case .wholeDatabase(let database): try addKeysDeletedByFlush(id, of: database, connection)
             case .individual(let all):

@@ -29,7 +29,7 @@ package enum LedgerVerification {
 
     private static func integrityCheckFindings(_ path: String) throws(StorageError) -> [VerificationFinding] {
         let problem = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
-            try FileStructure.problem(of: connection, findingsMax: 20)
+            try SQLiteStructureCheck.problem(of: connection, findingsMax: 20)
         }
         guard case let problem?? = problem else { return [] }
         throw .ledgerDamaged(path, problem)

@@ -33,7 +33,7 @@ package enum SnapshotVerification {
     private static func verifySnapshot(_ slot: Slot, _ folder: String) -> VerificationFinding {
         let path = "\(folder)/\(slot.rawValue).sqlite"
         do throws(StorageError) {
-            guard let offer = try SnapshotHashFile(at: slot, in: folder, FileSystem())?.describedSnapshot else {
+            guard let offer = try SnapshotHashFile(at: slot, in: folder, FileSystem())?.snapshotOffer else {
                 return VerificationFinding(
                     .repairable, path, "has no line with its size and hash, or another size: the next start deletes it")
             }

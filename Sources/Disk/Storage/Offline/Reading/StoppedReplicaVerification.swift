@@ -14,7 +14,7 @@ package enum StoppedReplicaVerification {
         let planner = StartupPlanner(
             directory: directory, owner: nil, environment: .onRealFileSystem(), scratchDirectory: scratch, readsAllRows: true)
         do throws(StorageError) {
-            guard FileLookup.mayExist(ledgerPath) else { throw .lostLedger(ledgerPath) }
+            guard FileLookup.mayExist(ledgerPath) else { throw .ledgerFileMissing(ledgerPath) }
             let verdict = try planner.decide()
             guard let contents = verdict.contents else { return [VerificationFinding(.intact, ledgerPath, "nothing has been written yet")] }
             return try verdict.pages.withConnection(ledgerPath) { (log) throws(StorageError) in

@@ -36,7 +36,7 @@ package struct StoredLog: Sendable {
             let page = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
                 try self.readEntryBatch(from: from, appliedUpTo: appliedUpTo, connection, &damage)
             }
-            guard let page else { throw .lostLedger(path) }
+            guard let page else { throw .ledgerFileMissing(path) }
             try body(page.entries)
             next = page.next
         }
@@ -94,7 +94,7 @@ package struct StoredLog: Sendable {
     func salvageEntries(after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         var page: [SlottedEntry] = []
         do throws(StorageError) {
-            try ClosedLedgerFiles(path: path, FileSystem()).newestPages().withConnection(path) { (connection) throws(StorageError) in
+            try ClosedLedgerFiles(path: path, FileSystem()).pagesOfNewestState().withConnection(path) { (connection) throws(StorageError) in
                 let query = "SELECT \(LogRow.columns) FROM log_rows WHERE slot > \(first) ORDER BY slot"
                 let rows = try connection.prepare(query)
                 var expected = first.next

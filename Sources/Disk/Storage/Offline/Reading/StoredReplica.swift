@@ -16,7 +16,7 @@ package struct StoredReplica: Sendable {
         let found = try ReadOnlyAccess.withConnection(path, .ledger) { (connection) throws(StorageError) in
             try StoredReplica(connection, in: directory)
         }
-        guard let found, let found else { throw .lostLedger(path) }
+        guard let found, let found else { throw .ledgerFileMissing(path) }
         self = found
     }
 
@@ -24,7 +24,7 @@ package struct StoredReplica: Sendable {
     package init(stopped directory: String) throws(StorageError) {
         try self.init(directory: directory)
         let source = try ClosedLedgerFiles(path: ledgerPath, FileSystem())
-        guard let contents = try source.checkedContents() else { throw .lostLedger(ledgerPath) }
+        guard let contents = try source.verifiedContents() else { throw .ledgerFileMissing(ledgerPath) }
         guard !source.usesWALLink else {
             let advice = StorageError.rescueAdvice(forReplica: directory)
             throw .damaged(ledgerPath, "its -wal is missing or cut short; start the node, which puts it back. Otherwise \(advice)")

@@ -10,7 +10,7 @@ extension StoredTable {
         let isIntact = try ReadOnlyAccess.withConnection(path, .table) { (connection) throws(StorageError) in
             try matchesPageChecksums(connection)
         }
-        if isIntact != true { try checkRows() }
+        if isIntact != true { try verifyAllRows() }
     }
 
     /// Whether all pages match their checksums. False does not prove damage: the checksums may be missing, or be one commit ahead.
@@ -22,7 +22,7 @@ extension StoredTable {
         let inLog = Dictionary(frames.map { (Int($0.page), $0.checksum) }) { $1 }
         let pageBytes = DatabaseKind.pageBytes
         for start in stride(from: 0, to: expected.count, by: Self.pagesPerRead) {
-            let chunk = try connection.readFile(at: start * pageBytes, count: Self.pagesPerRead * pageBytes)
+            let chunk = try connection.readMainFile(at: start * pageBytes, count: Self.pagesPerRead * pageBytes)
             for index in start..<min(start + Self.pagesPerRead, expected.count) where expected[index] != PageChecksum.unknown {
                 let page = chunk.dropFirst((index - start) * pageBytes).prefix(pageBytes)
                 let found = inLog[index + 1] ?? page.withUnsafeBytes { PageChecksum.of($0, page: index + 1) }

@@ -4,7 +4,7 @@ package import DecreeSQLite
 package import DecreeShardState
 
 /// A read-only view of a table, a snapshot or a backup for the command-line tools. Its node may be running. The properties are read in one
-/// transaction, and verified by their checksums. Only `checkRows` reads the whole file.
+/// transaction, and verified by their checksums. Only `verifyAllRows` reads the whole file.
 package struct StoredTable: Sendable {
     package let path: String
     let state: TableState
@@ -13,7 +13,7 @@ package struct StoredTable: Sendable {
     /// Whether any key or hash field may have a TTL. For a file with an older schema it is assumed to be true, without a query.
     package let mayHaveExpiringKeys: Bool
     /// Whether the file lists its group's members. A snapshot or a backup does, and a replica's table leaves that to its ledger.
-    package let listsMembers: Bool
+    package let hasMemberList: Bool
     package let keyTransfers: KeyTransfers
     private let deferredCommands: DeferredCommands
 
@@ -35,7 +35,7 @@ package struct StoredTable: Sendable {
         self.state = state
         self.deferredCommands = deferred
         hasCurrentSchema = isCurrent
-        listsMembers = try connection.integer("SELECT EXISTS (SELECT 1 FROM configurations)") == 1
+        hasMemberList = try connection.integer("SELECT EXISTS (SELECT 1 FROM configurations)") == 1
         mayHaveExpiringKeys =
             try !isCurrent ? true : connection.integer("SELECT EXISTS (SELECT 1 FROM key_values WHERE expires_at IS NOT NULL)") == 1
         keyTransfers = try KeyTransfers(KeyTransferTable.read(connection))
@@ -74,12 +74,12 @@ package struct StoredTable: Sendable {
     }
 
     /// Throws if any page or row is damaged.
-    package func checkRows() throws(StorageError) {
+    package func verifyAllRows() throws(StorageError) {
         if let problem = try integrityProblems().first { throw .damaged(path, problem) }
     }
 
     func integrityProblems() throws(StorageError) -> [String] {
-        try read { (connection) throws(StorageError) in try TableCheck.problems(of: connection) }
+        try read { (connection) throws(StorageError) in try TableIntegrityCheck.problems(of: connection) }
     }
 
     /// The lowest key and the highest one. Empty if the file has no keys.

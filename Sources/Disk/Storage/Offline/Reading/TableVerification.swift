@@ -26,7 +26,7 @@ package enum TableVerification {
             return VerificationFinding(
                 .unchecked, path, "is missing or empty: the node may be making it, so see its log, and run this again")
         }
-        try table.checkRows()
+        try table.verifyAllRows()
         if let finding = nonMemberFinding(replica.membershipStage, chosenUpTo: replica.chosenUpTo, in: replica.directory) { return finding }
         guard table.appliedUpTo >= replica.compactedUpTo else {
             return VerificationFinding(.needsPeer, path, "waits for a peer's snapshot")

@@ -7,9 +7,9 @@ package enum WALIndexVerification {
         // Do not open an empty file, since SQLite would delete its write-ahead log.
         guard ReadOnlyAccess.hasWAL(path), try FileSystem().byteCount(of: path) ?? 0 > 0 else { return }
         let connection = try Connection(path: path, access: .readOnly, busyTimeout: Int32(Database.busyTimeoutMilliseconds))
-        let verdict = try connection.auditLogIndex()
+        let verdict = try connection.auditWALIndex()
         // A commit that the index lacks matters only while the node is running. A killed node never acknowledged that commit.
-        guard verdict == .damaged || verdict == .lacksCommit && isNodeRunning else { return }
+        guard verdict == .damaged || verdict == .lacksLastCommit && isNodeRunning else { return }
         let advice =
             isNodeRunning ? "ask again in a minute, or restart the node" : "end the programs that have the file open, and ask again"
         throw StorageError(.inputOutput, "\(path)-shm does not match its -wal, so an answer might be outdated: \(advice)")

@@ -20,7 +20,7 @@ enum BootHistoryTable {
 
     /// Returns the recorded boots of this replica, oldest first. Throws if a row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> [Boot] {
-        let starts: [Boot]? = try connection.checkedRows("SELECT boot, number, checksum FROM starts ORDER BY boot") { row in
+        let starts: [Boot]? = try connection.rowsIfAllValid("SELECT boot, number, checksum FROM starts ORDER BY boot") { row in
             guard let count = row.count(0), let number = UInt32(exactly: row.integer(1)) else { return nil }
             let boot = Boot(count: count, number: number)
             return checksum(boot) == row.unsigned(2) ? boot : nil
@@ -42,7 +42,7 @@ enum BootHistoryTable {
 /// Reads and writes the ledger's SQL table `peer_starts`: the last known boot of each peer, and the highest ballot that this replica has
 /// promised to it.
 enum PeerBootTable {
-    static func write(_ memory: PeerMemory, _ connection: borrowing Connection) throws(StorageError) {
+    static func write(_ memory: StoredPeerRecord, _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
             """
             INSERT OR REPLACE INTO peer_starts (node_id, incarnation, boot, number, promised_round, checksum)
@@ -55,25 +55,25 @@ enum PeerBootTable {
     }
 
     /// Returns each peer's last known boot and the ballot promised to it, ascending by node. Throws if a row is damaged.
-    static func read(_ connection: borrowing Connection) throws(StorageError) -> [PeerMemory] {
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> [StoredPeerRecord] {
         let damage = "what it remembers of its peers is not what this program wrote"
-        let peers = try connection.checkedRows(
+        let peers = try connection.rowsIfAllValid(
             "SELECT node_id, incarnation, boot, number, promised_round, checksum FROM peer_starts ORDER BY node_id", decode)
         guard let peers else { throw .ledgerDamaged(connection.path, damage) }
         return peers
     }
 
-    private static func decode(_ row: borrowing Statement) -> PeerMemory? {
+    private static func decode(_ row: borrowing Statement) -> StoredPeerRecord? {
         guard let node = UInt16(exactly: row.integer(0)), let incarnation = UInt64(row.text(1), radix: 16), let boot = row.count(2),
             let number = UInt32(exactly: row.integer(3)), let round = row.count(4)
         else { return nil }
         let replica = ReplicaIdentity(
             node: NodeID(rawValue: node), incarnation: Incarnation(rawValue: incarnation), boot: Boot(count: boot, number: number))
-        let memory = PeerMemory(replica: replica, promised: round == 0 ? .zero : Ballot(round: round, node: replica.node))
+        let memory = StoredPeerRecord(replica: replica, promised: round == 0 ? .zero : Ballot(round: round, node: replica.node))
         return checksum(memory) == row.unsigned(5) ? memory : nil
     }
 
-    private static func checksum(_ memory: PeerMemory) -> UInt64 {
+    private static func checksum(_ memory: StoredPeerRecord) -> UInt64 {
         var state = Checksum.combine(UInt64(memory.replica.node.rawValue), memory.replica.incarnation.rawValue)
         state = Checksum.combine(state, memory.replica.boot.rawValue)
         return Checksum.combine(state, memory.promised.round)

@@ -81,7 +81,7 @@ enum ReplicatedSettingsTable {
     /// upgraded, since it lacks this SQL table.
     static func rows(_ connection: borrowing Connection) throws(StorageError) -> [Row]? {
         guard try connection.hasTable("replicated_settings") else { return [] }
-        return try connection.checkedRows("SELECT slot, feature_level, alpha, release FROM replicated_settings ORDER BY slot") { row in
+        return try connection.rowsIfAllValid("SELECT slot, feature_level, alpha, release FROM replicated_settings ORDER BY slot") { row in
             guard let slot = row.count(0), let level = UInt16(exactly: row.integer(1)), let alpha = row.count(2),
                 1...UInt64(UInt32.max) ~= alpha
             else { return nil }

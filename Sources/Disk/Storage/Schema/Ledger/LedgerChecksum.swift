@@ -33,11 +33,11 @@ enum LedgerChecksum {
     {
         // Start from 0, so that the checksum of no members equals the default `membersChecksum` of a new ledger.
         var state: UInt64 = 0
-        for member in genesis { state = add(member, to: state) }
+        for member in genesis { state = combine(member, to: state) }
         for chosen in configurations {
             state = Checksum.combine(state, chosen.slot.rawValue)
             state = Checksum.combine(state, chosen.configuration.number)
-            for member in chosen.configuration.members { state = add(member, to: state) }
+            for member in chosen.configuration.members { state = combine(member, to: state) }
         }
         for chosen in settings {
             state = Checksum.combine(state, chosen.slot.rawValue)
@@ -46,7 +46,7 @@ enum LedgerChecksum {
         return state
     }
 
-    private static func add(_ member: Configuration.Member, to state: UInt64) -> UInt64 {
+    private static func combine(_ member: Configuration.Member, to state: UInt64) -> UInt64 {
         let state = Checksum.combine(state, UInt64(member.node.rawValue) << 1 | (member.isVoter ? 1 : 0))
         return Checksum.combine(state, member.incarnation.rawValue)
     }

@@ -10,7 +10,7 @@ struct LedgerIdentity: Hashable {
     /// boot's random number is in the SQL table `starts`.
     let replica: ReplicaIdentity
     /// The slot and hash of the backup that the replica was restored from, if any. The log begins after that slot.
-    let restoreOrigin: Origin
+    let restoreOrigin: BootstrapOrigin
 
     /// Returns the identity, or nil if the ledger has none yet. Throws if the row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> LedgerIdentity? {
@@ -31,7 +31,8 @@ struct LedgerIdentity: Hashable {
             let origin = row.count(7)
         else { return (nil, 0) }
         let replica = ReplicaIdentity(node: owner.node, incarnation: Incarnation(rawValue: incarnation), boot: Boot(rawValue: boot))
-        let identity = LedgerIdentity(owner: owner, replica: replica, restoreOrigin: Origin(slot: Slot(origin), hash: row.unsigned(8)))
+        let identity = LedgerIdentity(
+            owner: owner, replica: replica, restoreOrigin: BootstrapOrigin(slot: Slot(origin), hash: row.unsigned(8)))
         return (identity, row.unsigned(9))
     }
 

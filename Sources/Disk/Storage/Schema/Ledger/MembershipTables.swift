@@ -47,14 +47,14 @@ enum MembershipTables {
     }
 
     private static func foundingMembersIfValid(_ connection: borrowing Connection) throws(StorageError) -> [Configuration.Member]? {
-        try connection.checkedRows("SELECT node_id, incarnation, is_voter FROM genesis ORDER BY node_id") {
+        try connection.rowsIfAllValid("SELECT node_id, incarnation, is_voter FROM genesis ORDER BY node_id") {
             Configuration.Member($0, from: 0)
         }
     }
 
     private static func configurationsIfValid(_ connection: borrowing Connection) throws(StorageError) -> [ChosenConfiguration]? {
         let select = "SELECT slot, number, node_id, incarnation, is_voter FROM configurations ORDER BY number, node_id"
-        let rows = try connection.checkedRows(select) { row -> (slot: Slot, number: UInt64, member: Configuration.Member)? in
+        let rows = try connection.rowsIfAllValid(select) { row -> (slot: Slot, number: UInt64, member: Configuration.Member)? in
             guard let slot = row.count(0), let number = row.count(1), let member = Configuration.Member(row, from: 2) else { return nil }
             return (Slot(slot), number, member)
         }

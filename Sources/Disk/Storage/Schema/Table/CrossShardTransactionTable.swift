@@ -41,11 +41,11 @@ enum CrossShardTransactionTable: AuxiliaryStateTable {
 
     static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> TransactionParts? {
         guard try connection.hasTable("transaction_parts") else { return TransactionParts() }
-        let parts: [TransactionPart]? = try connection.checkedRows("SELECT checksum, bytes FROM transaction_parts") { row in
+        let parts: [TransactionPart]? = try connection.rowsIfAllValid("SELECT checksum, bytes FROM transaction_parts") { row in
             let bytes = row.bytes(1)
             return RowChecksum.of(transactionRecord: bytes) == row.unsigned(0) ? try? TransactionPart(bytes: bytes) : nil
         }
-        let floors: [UInt64]? = try connection.checkedRows("SELECT checksum, number FROM transaction_floor") { row in
+        let floors: [UInt64]? = try connection.rowsIfAllValid("SELECT checksum, number FROM transaction_floor") { row in
             RowChecksum.of(transactionNumberFloor: row.unsigned(1)) == row.unsigned(0) ? row.unsigned(1) : nil
         }
         guard let parts, let floors else { return nil }

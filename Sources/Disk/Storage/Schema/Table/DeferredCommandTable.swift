@@ -23,7 +23,7 @@ enum DeferredCommandTable: AuxiliaryStateTable {
 
     static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> DeferredCommands? {
         guard try connection.hasTable("deferred") else { return DeferredCommands() }
-        let rows = try connection.checkedRows("SELECT id, checksum, bytes FROM deferred") { row in
+        let rows = try connection.rowsIfAllValid("SELECT id, checksum, bytes FROM deferred") { row in
             let id = row.unsigned(0)
             let bytes = row.bytes(2)
             return RowChecksum.of(deferredCommand: id, bytes) == row.unsigned(1) ? (id, bytes) : nil

@@ -18,7 +18,7 @@ enum FunctionLibraryTable: AuxiliaryStateTable {
 
     static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> [FunctionLibrary]? {
         guard try connection.hasTable("function_libraries") else { return [] }
-        return try connection.checkedRows("SELECT name, source, functions, checksum FROM function_libraries") { row in
+        return try connection.rowsIfAllValid("SELECT name, source, functions, checksum FROM function_libraries") { row in
             guard let functions = try? FunctionLibrary(bytes: row.bytes(2)).functions else { return nil }
             let library = FunctionLibrary(name: row.bytes(0), source: row.bytes(1), functions: functions)
             return RowChecksum.of(library) == row.unsigned(3) ? library : nil

@@ -29,10 +29,10 @@ enum KeyTransferTable: AuxiliaryStateTable {
         let hasCopy = try connection.integer("SELECT count(*) FROM pragma_table_info('key_transfers') WHERE name = 'copy'") == 1
         let select =
             "SELECT receiver, first_key, end_key, stage, attempt, slots_before, checksum, \(hasCopy ? "copy" : "NULL") FROM key_transfers"
-        return try connection.checkedRows(select) { row in
+        return try connection.rowsIfAllValid(select) { row in
             guard let stage = KeyTransfer.Stage(rawValue: UInt8(clamping: row.integer(3))),
                 let link = KeyTransfer.Link(number: row.integer(0)),
-                let copy = row.isNull(7) ? KeyTransfer.Copy() : try? KeyTransfer.Copy(bytes: row.bytes(7))
+                let copy = row.isNull(7) ? KeyTransfer.CopyCounts() : try? KeyTransfer.CopyCounts(bytes: row.bytes(7))
             else { return nil }
             let keys = KeyBounds(lower: row.bytes(1), upper: row.isNull(2) ? nil : row.bytes(2))
             let transfer = KeyTransfer(

@@ -122,7 +122,7 @@ struct TableState: Hashable {
 
     /// Overwrites the columns that say which replica the file belongs to. This turns a snapshot, even a peer's, into this replica's own
     /// table.
-    func writeOwner(_ connection: borrowing Connection) throws(StorageError) {
+    func writeOwnerColumns(_ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
             """
             UPDATE state SET

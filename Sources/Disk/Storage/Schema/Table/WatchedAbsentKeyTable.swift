@@ -20,7 +20,7 @@ enum WatchedAbsentKeyTable: AuxiliaryStateTable {
 
     static func readIfIntact(_ connection: borrowing Connection) throws(StorageError) -> AbsentKeys? {
         guard try connection.hasTable("absent_keys") else { return AbsentKeys() }
-        let rows = try connection.checkedRows("SELECT key_checksum, version, checksum FROM absent_keys") { row in
+        let rows = try connection.rowsIfAllValid("SELECT key_checksum, version, checksum FROM absent_keys") { row in
             let key = row.unsigned(0)
             let version = row.unsigned(1)
             return RowChecksum.of(absentKey: key, version: version) == row.unsigned(2) ? (key, version) : nil

@@ -11,8 +11,8 @@ import DecreeShardState
 struct TableBatch: Sendable {
     let rowChanges: RowChanges
     /// The changes of the previous batch, which are no longer needed. Freeing them is slow, so it is left to the writer's thread.
-    let previousBatchToFree: ObsoleteChanges
-    let machineChanges: AuxiliaryStateTables.Changes
+    let previousBatchToFree: ChangesToFree
+    let auxiliaryStateChanges: AuxiliaryStateTables.Changes
     let refusedCommands: [RefusedCommandTable.Row]
     let state: TableState
     /// Whether the batch was formed because its changes had reached their size limit. The next one will then probably follow soon.
@@ -30,7 +30,7 @@ struct AppliedTable: ~Copyable {
         fileprivate(set) var tableState: TableState
         fileprivate(set) var machine: StateMachine
         /// The state machine's auxiliary state (all but the keys) as of the last batch. The next batch writes only the differences.
-        fileprivate var machineAtLastBatch: AuxiliaryStateTables
+        fileprivate var auxiliaryStateAtLastBatch: AuxiliaryStateTables
         fileprivate var recentTableHashes: [TableHash] = []
         fileprivate var rowsHashHistory: RowsHashHistory
         fileprivate var batchSchedule: BatchSchedule
@@ -39,7 +39,7 @@ struct AppliedTable: ~Copyable {
     /// The state in memory after startup has replayed the log. It is `Sendable`, so that it can move to the table's thread.
     struct StateAfterReplay: Sendable {
         let nonRowState: NonRowState
-        fileprivate let rowState: OverlaidRows.InMemoryState
+        fileprivate let inMemoryRowState: OverlaidRows.InMemoryState
         fileprivate var refusedCommands: [RefusedCommandTable.Row] = []
     }
 
@@ -58,7 +58,7 @@ struct AppliedTable: ~Copyable {
     var backlog = TableBacklog()
     /// Disk reads have been started for the rows of all entries up to this slot, so they are not started again.
     private var diskReadsStartedUpTo: Slot = .none
-    private var elementPrefetch = ElementPrefetch()
+    private var elementPrefetcher = ElementPrefetcher()
     /// Whether disk reads have been started for the rows that the next `TableJob` needs, so that they are not started again.
     private var hasPrefetchedForNextJob = false
     /// A buffer of key hashes that `prefetchIntoCPUCache` reuses, to save an allocation for each call.
@@ -81,12 +81,12 @@ struct AppliedTable: ~Copyable {
         slotsPerTableHash hashEvery: UInt64
     ) {
         let memory = NonRowState(
-            tableState: state, machine: machine, machineAtLastBatch: AuxiliaryStateTables(machine),
+            tableState: state, machine: machine, auxiliaryStateAtLastBatch: AuxiliaryStateTables(machine),
             rowsHashHistory: RowsHashHistory(
                 state.keyRowsChecksum, at: state.appliedUpTo,
                 stringBytesMax: 2 * min(environment.limits.bytesPerBatchMax, environment.writeMemoryBudget.bytesPerReplica)),
             batchSchedule: BatchSchedule(node: state.owner.node, environment.limits, environment.writeMemoryBudget))
-        let replayed = StateAfterReplay(nonRowState: memory, rowState: OverlaidRows.InMemoryState(state, machine))
+        let replayed = StateAfterReplay(nonRowState: memory, inMemoryRowState: OverlaidRows.InMemoryState(state, machine))
         self.init(
             path: path, checksums: checksums, replayed, rest: [], isRollingForward: isRollingForward, environment: environment,
             slotsPerTableHash: hashEvery)
@@ -106,7 +106,7 @@ struct AppliedTable: ~Copyable {
         fileSystem = environment.fileSystem
         nonRowState = replayed.nonRowState
         let stored = FileReader(path: path, vfs: environment.vfs, checksums: checksums)
-        rows = OverlaidRows(replayed.rowState, over: stored, cachedBytesMax: environment.limits.rowCacheBytesMax)
+        rows = OverlaidRows(replayed.inMemoryRowState, over: stored, cachedBytesMax: environment.limits.rowCacheBytesMax)
         rows.pagesPerInlineReadMax = environment.limits.pagesPerEventLoopReadMax
         eventRecorder = ApplyEventRecorder(localNode: replayed.nonRowState.tableState.owner.node)
         eventRecorder.refusedCommands = replayed.refusedCommands
@@ -127,15 +127,16 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Returns a scan of the key index that fills the row id cache (`RowIDHints`), or nil if none is due. The caller has to run it.
-    func claimHintScan() -> RowIDHintScan? {
-        guard rows.rowCache.rowIDHints.claimScan(keyCount: rows.count) else { return nil }
+    func makeHintScanIfDue() -> RowIDHintScan? {
+        guard rows.rowCache.rowIDHints.claimScanIfDue(keyCount: rows.count) else { return nil }
         return RowIDHintScan(
-            path: path, vfs: rows.fileReader.vfs, checksums: rows.fileReader.checksums, layoutNumber: rows.rowCache.rowIDHints.layoutNumber)
+            path: path, vfs: rows.fileReader.vfs, checksums: rows.fileReader.checksums,
+            layoutVersion: rows.rowCache.rowIDHints.layoutVersion)
     }
 
     /// Stores the row id hints that `scan` has found. Returns false if the table's file or the hints' layout has changed since it began.
     func tryStoreRowIDHints(_ hints: [RowIDHintScan.Hint], from scan: RowIDHintScan) -> Bool {
-        guard scan.path == path, scan.layoutNumber == rows.rowCache.rowIDHints.layoutNumber else { return false }
+        guard scan.path == path, scan.layoutVersion == rows.rowCache.rowIDHints.layoutVersion else { return false }
         rows.rowCache.rowIDHints.remember(hints)
         return true
     }
@@ -148,7 +149,7 @@ struct AppliedTable: ~Copyable {
 
     var stateAfterReplay: StateAfterReplay {
         invariant(!isBatchInFlight, "what is on its way to the file is not left behind")
-        return StateAfterReplay(nonRowState: nonRowState, rowState: rows.memory, refusedCommands: eventRecorder.refusedCommands)
+        return StateAfterReplay(nonRowState: nonRowState, inMemoryRowState: rows.memory, refusedCommands: eventRecorder.refusedCommands)
     }
 
     var appliedUpTo: Slot { nonRowState.tableState.appliedUpTo }
@@ -156,7 +157,7 @@ struct AppliedTable: ~Copyable {
     var keyCount: UInt64 { rows.count }
     var deferredCommands: DeferredCommands { nonRowState.machine.deferred }
     /// Whether an applied entry has recorded which range of keys this shard serves.
-    var knowsServedKeyRange: Bool { nonRowState.machine.transfers.incoming != nil }
+    var knowsServedKeyRange: Bool { nonRowState.machine.transfers.initialTransfer != nil }
 
     var hasUnbatchedChanges: Bool { nonRowState.batchSchedule.hasUnbatchedEntries }
 
@@ -169,16 +170,16 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Whether entries and queries have to wait in the backlog: for a snapshot's installation, for the end of a pause of the queue
-    /// (`ThreadYield`), or for the writer to catch up.
-    var mustQueueWork: Bool { isPausedForSnapshotInstall || backlog.threadYield != nil || (isBatchInFlight && isNextBatchFull) }
+    /// (`QueuePause`), or for the writer to catch up.
+    var mustQueueWork: Bool { isPausedForSnapshotInstall || backlog.queuePause != nil || (isBatchInFlight && isNextBatchFull) }
 
     /// Whether a new entry or query can run immediately: nothing blocks the table, and no earlier work is queued.
     var isReadyForWork: Bool { !mustQueueWork && backlog.isEmpty }
 
-    /// Whether `work` may run ahead of the queued work. Only reads may, and only while the queue is paused (`ThreadYield`), for example to
+    /// Whether `work` may run ahead of the queued work. Only reads may, and only while the queue is paused (`QueuePause`), for example to
     /// wait for the disk.
-    func mayOvertakeBacklog(_ work: TableWork) -> Bool {
-        guard backlog.threadYield != nil, !isPausedForSnapshotInstall else { return false }
+    func mayOvertakeBacklog(_ work: TableRequest) -> Bool {
+        guard backlog.queuePause != nil, !isPausedForSnapshotInstall else { return false }
         return switch work {
         case .resumeWaitingReads: true
         case .dropOldestReads: !backlog.hasQueuedReads
@@ -240,7 +241,7 @@ struct AppliedTable: ~Copyable {
             guard nonRowState.machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
             return rows.answerGetInline(of: key, until: time.groupClockMilliseconds)
         }
-        guard case .read(let read) = query, read.isLinear, read.byteCount <= Self.inlineQueryBytesMax else { return nil }
+        guard case .read(let read) = query, read.hasLinearCost, read.byteCount <= Self.inlineQueryBytesMax else { return nil }
         return Self.readInline(at: time.groupClockMilliseconds, nonRowState.machine, &rows) {
             try $1.answer(query, from: $0, at: time.groupClockMilliseconds)
         }
@@ -310,10 +311,10 @@ struct AppliedTable: ~Copyable {
     private static let lookAheadKeyCount = 128
 
     /// Starts disk reads for the rows that `work` and the entries queued behind it need. If some rows are not in memory yet, the table
-    /// pauses its queue (`ThreadYield`) until they arrive.
-    mutating func requestRowsFromDisk(for work: TableWork, followedBy works: ArraySlice<TableWork>) {
+    /// pauses its queue (`QueuePause`) until they arrive.
+    mutating func requestRowsFromDisk(for work: TableRequest, followedBy works: ArraySlice<TableRequest>) {
         guard !rows.memory.hasAllRowsInMemory, !nonRowState.tableState.incarnation.isWitness else { return }
-        var loads: [TableBacklog.DiskLoad] = []
+        var loads: [TableBacklog.PendingDiskRead] = []
         switch work {
         case .runJob(let job) where !hasPrefetchedForNextJob:
             hasPrefetchedForNextJob = true
@@ -321,14 +322,16 @@ struct AppliedTable: ~Copyable {
         case .apply(let first):
             if first.last?.slot ?? .none > diskReadsStartedUpTo { loads = requestRows(of: first, followedBy: works).map { .row($0) } }
             // Request collection elements only once all rows are in memory, since looking them up needs the rows.
-            if loads.isEmpty, elementPrefetch.hasEntries { loads = elementPrefetch.requestElements(from: rows, nonRowState.machine) }
+            if loads.isEmpty, elementPrefetcher.hasEntriesToDryRun {
+                loads = elementPrefetcher.startElementDiskReads(from: rows, nonRowState.machine)
+            }
         default: return
         }
-        if !loads.isEmpty { backlog.threadYield = TableBacklog.ThreadYield(loadsAwaitingDisk: loads) }
+        if !loads.isEmpty { backlog.queuePause = TableBacklog.QueuePause(loadsAwaitingDisk: loads) }
     }
 
     /// Starts disk reads for the rows that `first` and the queued entries write. Returns the keys whose rows have not arrived yet.
-    private mutating func requestRows(of first: [SlottedEntry], followedBy works: ArraySlice<TableWork>) -> [HashedKey] {
+    private mutating func requestRows(of first: [SlottedEntry], followedBy works: ArraySlice<TableRequest>) -> [HashedKey] {
         guard first.commandCount <= Self.inlineCommandsMax || rows.fileReader.admitPrefetchIfRecentlyUsed() else { return [] }
         var entries = first
         for case .apply(let later) in works {
@@ -342,7 +345,7 @@ struct AppliedTable: ~Copyable {
         for slotted in entries {
             slotted.entry.forFirstKeyOfEachCommand { if rows.startDiskReads(Key($0), missing: &missing) { mayWriteCollections = true } }
         }
-        if mayWriteCollections { elementPrefetch.enqueueIfDue(entries) }
+        if mayWriteCollections { elementPrefetcher.enqueueIfDue(entries) }
         // Request the commands' other keys only if the table has to wait for the disk anyway, since finding those keys means decoding each
         // command again.
         guard !missing.isEmpty else { return [] }
@@ -352,7 +355,7 @@ struct AppliedTable: ~Copyable {
     /// Starts disk reads for the first key of each command in these entries, but only if earlier work is already waiting for the disk. The
     /// new reads then run in parallel with that wait.
     mutating func requestRowsFromDisk(forLater entries: [SlottedEntry]) {
-        if backlog.threadYield?.loadsAwaitingDisk.isEmpty == false { _ = rows.startDiskReads(Self.keysToLoadAhead(of: entries[...])) }
+        if backlog.queuePause?.loadsAwaitingDisk.isEmpty == false { _ = rows.startDiskReads(Self.keysToLoadAhead(of: entries[...])) }
     }
 
     private static func keysToLoadAhead(of entries: ArraySlice<SlottedEntry>) -> [Key] {
@@ -373,29 +376,29 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Returns the delay after which the caller has to call `pollForRequestedPages`, and marks that call as scheduled. Returns nil if the
-    /// table's queue is not paused (`ThreadYield`), or if a call is already scheduled.
+    /// table's queue is not paused (`QueuePause`), or if a call is already scheduled.
     mutating func claimNextDiskPollDelay() -> TimeSpan? {
-        guard let yield = backlog.threadYield, !yield.isDiskPollScheduled else { return nil }
-        backlog.threadYield?.isDiskPollScheduled = true
+        guard let yield = backlog.queuePause, !yield.isDiskPollScheduled else { return nil }
+        backlog.queuePause?.isDiskPollScheduled = true
         return yield.loadsAwaitingDisk.isEmpty ? .zero : yield.diskPollBackoff.delay
     }
 
     /// Checks whether the disk has delivered the pages that the queued work waits for. The wait ends if all have arrived, or if they have
     /// taken too long.
     mutating func pollForRequestedPages() {
-        guard var yield = backlog.threadYield.take(), let last = yield.loadsAwaitingDisk.last else { return }
+        guard var yield = backlog.queuePause.take(), let last = yield.loadsAwaitingDisk.last else { return }
         rows.fileReader.beginSharedTransaction()
         // Poll only the page that was requested last. Once it has arrived, all waiting look-ups can go one level deeper in the B-tree.
-        guard yield.diskPollBackoff.admitPoll(forPageAt: pendingOffset(of: last)) else { return }
-        if yield.diskPollBackoff.isFirstPollForPage { yield.loadsAwaitingDisk.removeAll { pendingOffset(of: $0) == nil } }
+        guard yield.diskPollBackoff.tryCountPoll(forPageAt: missingPageOffset(of: last)) else { return }
+        if yield.diskPollBackoff.isFirstPollForPage { yield.loadsAwaitingDisk.removeAll { missingPageOffset(of: $0) == nil } }
         yield.isDiskPollScheduled = false
-        if !yield.loadsAwaitingDisk.isEmpty { backlog.threadYield = yield }
+        if !yield.loadsAwaitingDisk.isEmpty { backlog.queuePause = yield }
     }
 
-    private func pendingOffset(of load: TableBacklog.DiskLoad) -> Int64? {
+    private func missingPageOffset(of load: TableBacklog.PendingDiskRead) -> Int64? {
         switch load {
         case .row(let key): rows.loadRowOrReturnPendingOffset(of: key)
-        case .elements(let write): ElementPrefetch.pendingOffset(of: write, in: rows, nonRowState.machine)
+        case .elements(let write): ElementPrefetcher.missingPageOffset(of: write, in: rows, nonRowState.machine)
         }
     }
 
@@ -425,7 +428,7 @@ struct AppliedTable: ~Copyable {
             // Pause after an entry with a read that was too long for this thread. Otherwise a series of such entries would delay the
             // outcomes of earlier entries, and other clients' reads.
             if exchange(&eventRecorder.didApplyLongRead, with: false), count > 0 {
-                backlog.threadYield = TableBacklog.ThreadYield()
+                backlog.queuePause = TableBacklog.QueuePause()
                 break
             }
             if fetchedCount <= 0, entries.count > 1, slotted.slot > diskReadsStartedUpTo {
@@ -449,7 +452,7 @@ struct AppliedTable: ~Copyable {
             let commandCount = slotted.entry.commandCount
             fetchedCount -= commandCount
             rows.costMeter.addWriteCost(times: commandCount)
-            nonRowState.batchSchedule.recordEntry(commandCount: commandCount, byteCount: slotted.entry.byteCount)
+            nonRowState.batchSchedule.recordAppliedEntry(commandCount: commandCount, byteCount: slotted.entry.byteCount)
             count += 1
         }
         backlog.forgetWrittenKeys(upTo: appliedUpTo)
@@ -520,14 +523,14 @@ struct AppliedTable: ~Copyable {
         if query.isFromClient { rows.costMeter.costUnitsMax = rows.costMeter.costUnits + Self.timeSlicesPerReadMax * readCostPerTimeSlice }
         defer { rows.costMeter.costUnitsMax = .max }
         do {
-            if query.isLong { throw TooMuchWork() }
+            if query.isExpensive { throw TooMuchWork() }
             // Try without waiting for the disk first. A wait would hold the table's lock, and so delay entries and reads of cached keys.
             rows.fileReader.enterNonblockingMode(pagesMax: DiskPollBackoff.nonblockingPagesPerReadMax)
             let attempt = Result { try rows.answer(query, at: time, nonRowState.machine) }
             switch (rows.fileReader.leaveNonblockingMode(), attempt) {
             case (nil, .success(let answer)): return answer
             case (nil, .failure(let error as TooMuchWork)): throw error
-            case (.pending(let offset)?, _) where waitingReads.diskPollBackoff.admitPoll(forPageAt: offset):
+            case (.pending(let offset)?, _) where waitingReads.diskPollBackoff.tryCountPoll(forPageAt: offset):
                 waitingReads.isAwaitingDisk = true
                 return nil
             default: break
@@ -705,17 +708,17 @@ struct AppliedTable: ~Copyable {
         let wasFull = isNextBatchFull
         computePendingChecksums()
         nonRowState.tableState.keyCount = rows.count
-        nonRowState.tableState.keyCountsOfNonzeroDatabases = rows.others
+        nonRowState.tableState.keyCountsOfNonzeroDatabases = rows.otherDatabaseCounts
         nonRowState.tableState.countsOfKeysWithTTL = rows.ttlCounts
         nonRowState.tableState.largestRowID = rows.largestID
         nonRowState.tableState.keyRowsChecksum = rows.memory.rowsHash
         isBatchInFlight = true
         nonRowState.batchSchedule.didTakeBatch()
         limitBatchToFreeDiskSpace()
-        let (changes, obsolete): (RowChanges, ObsoleteChanges) = rows.takeBatch()
+        let (changes, obsolete): (RowChanges, ChangesToFree) = rows.takeBatch()
         return TableBatch(
             rowChanges: changes, previousBatchToFree: obsolete,
-            machineChanges: nonRowState.machineAtLastBatch.takeChanges(of: &nonRowState.machine),
+            auxiliaryStateChanges: nonRowState.auxiliaryStateAtLastBatch.takeChanges(of: &nonRowState.machine),
             refusedCommands: exchange(&eventRecorder.refusedCommands, with: []), state: nonRowState.tableState,
             hasReachedSizeLimit: wasFull,
             elementDeletionPageBudget: nonRowState.batchSchedule.elementDeletionPageBudget)

@@ -81,7 +81,7 @@ struct BatchSchedule {
 
     var hasUnbatchedEntries: Bool { unbatchedEntryCount > 0 }
 
-    mutating func recordEntry(commandCount: Int, byteCount: Int) {
+    mutating func recordAppliedEntry(commandCount: Int, byteCount: Int) {
         self.unbatchedCommandCount += commandCount
         unbatchedEntryCount += 1
         writePauseDetector.recordWrite()

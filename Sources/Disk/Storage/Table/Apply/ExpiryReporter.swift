@@ -49,7 +49,7 @@ struct ExpiryReporter {
     mutating func recordLockedExpiredKeys(among keys: [Key], _ rows: OverlaidRows, _ machine: StateMachine) {
         // Only a table with an expiry queue, such as the leader's, has to remember locked keys. A new leader searches all rows anyway.
         guard rows.memory.expiryQueue != nil, !machine.deferred.isIdle, lockedExpiredKeys.count <= Self.lockedExpiredKeysMax else { return }
-        let used = keys.filter(machine.deferred.use)
+        let used = keys.filter(machine.deferred.isUsing)
         guard !used.isEmpty else { return }
         // Avoid duplicates. Each step of a long command puts its key into the expiry queue again, and each duplicate would cost a log entry
         // once the key is unlocked.
@@ -59,8 +59,8 @@ struct ExpiryReporter {
 
     private mutating func takeUnlockedExpiredKeys(_ machine: StateMachine) -> [Key] {
         guard !lockedExpiredKeys.isEmpty, lockedExpiredKeys.count <= Self.lockedExpiredKeysMax else { return [] }
-        let freed = lockedExpiredKeys.filter { !machine.deferred.use($0) }
-        lockedExpiredKeys.removeAll { !machine.deferred.use($0) }
+        let freed = lockedExpiredKeys.filter { !machine.deferred.isUsing($0) }
+        lockedExpiredKeys.removeAll { !machine.deferred.isUsing($0) }
         return freed
     }
 
@@ -69,7 +69,7 @@ struct ExpiryReporter {
         if let earlier = keyTransfersAtFirstSkippedKey, earlier.servedRanges != machine.transfers.servedRanges {
             return restartExpiredKeySearch(&rows, machine)
         }
-        if exchange(&mustRecheckLockedKeys, with: false), lockedExpiredKeys.contains(where: { !machine.deferred.use($0) }) {
+        if exchange(&mustRecheckLockedKeys, with: false), lockedExpiredKeys.contains(where: { !machine.deferred.isUsing($0) }) {
             return lockedExpiredKeys.count > Self.lockedExpiredKeysMax
                 ? restartExpiredKeySearch(&rows, machine) : makeReport(next: max(rows.time, 1), expired: nil, rows, machine)
         }

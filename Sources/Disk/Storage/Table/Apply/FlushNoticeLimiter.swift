@@ -4,7 +4,7 @@ package import DecreePaxos
 /// flushes of a period get one: accidents are rare, but an application's tests flush thousands of times.
 package struct FlushNoticeLimiter {
     private static let noticesPerPeriodMax = 3
-    private static let periodMinutes: UInt64 = 10
+    private static let rateLimitPeriodMinutes: UInt64 = 10
 
     private var periodStartMilliseconds: UInt64?
     private var flushesInPeriod = 0
@@ -16,7 +16,7 @@ package struct FlushNoticeLimiter {
     /// The message urges speed, since a node's own directory can't be restored to the slot once its log is compacted beyond its snapshots.
     package mutating func record(in shard: String, at slot: Slot, unixMilliseconds now: UInt64) -> String? {
         // Begin a new period if the last one is over, or if the clock was set back.
-        if periodStartMilliseconds.map({ now < $0 || now - $0 >= Self.periodMinutes * 60_000 }) ?? true {
+        if periodStartMilliseconds.map({ now < $0 || now - $0 >= Self.rateLimitPeriodMinutes * 60_000 }) ?? true {
             periodStartMilliseconds = now
             flushesInPeriod = 0
         }
@@ -25,7 +25,7 @@ package struct FlushNoticeLimiter {
         let start = "FLUSHALL or FLUSHDB at slot \(slot)"
         let point = "--before \(shard):\(slot)"
         guard flushesInPeriod == 1 else {
-            let pause = "; further ones get no line for up to \(Self.periodMinutes) minutes, but decree history shows them"
+            let pause = "; further ones get no line for up to \(Self.rateLimitPeriodMinutes) minutes, but decree history shows them"
             return "\(start): decree restore takes \(point)" + (flushesInPeriod == Self.noticesPerPeriodMax ? pause : "")
         }
         return "\(start): if decree backup --follow has covered it, decree restore --from ITS-DIRECTORY \(point) --out NEW-DIRECTORY "

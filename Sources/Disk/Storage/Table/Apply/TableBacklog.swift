@@ -8,24 +8,24 @@ import DecreeShardState
 struct TableBacklog {
     /// A pause of the queue, during which the table releases its thread and its lock, usually to wait for the disk. Meanwhile a new read
     /// can be answered ahead of the queue, if no queued entry changes its keys.
-    struct ThreadYield {
+    struct QueuePause {
         /// The rows and elements that are still being read from the disk. If empty, the table has paused only to let other work run.
-        var loadsAwaitingDisk: [DiskLoad] = []
+        var loadsAwaitingDisk: [PendingDiskRead] = []
         var diskPollBackoff = DiskPollBackoff()
         var isDiskPollScheduled = false
     }
 
-    enum DiskLoad {
+    enum PendingDiskRead {
         case row(HashedKey)
         /// The elements of a large collection that this write will look up.
         case elements(of: AnyWrite)
     }
 
-    var threadYield: ThreadYield?
+    var queuePause: QueuePause?
     /// Whether the queue holds reads. If so, no later read is allowed to run ahead of the queue, since the table answers reads in order.
     private(set) var hasQueuedReads = false
-    private var queuedWork: [TableWork] = []
-    /// The keys that the queued entries write. Like the next two properties, it is kept up to date only while `threadYield` is set, since
+    private var queuedWork: [TableRequest] = []
+    /// The keys that the queued entries write. Like the next two properties, it is kept up to date only while `queuePause` is set, since
     /// only then can reads run ahead of the queue.
     private let keysWrittenByQueuedEntries = PossiblyChosenWrites()
     private var lastQueuedSlot: Slot = .none
@@ -33,16 +33,16 @@ struct TableBacklog {
 
     var isEmpty: Bool { queuedWork.isEmpty }
 
-    mutating func append(_ work: TableWork) {
+    mutating func append(_ work: TableRequest) {
         queuedWork.append(work)
         switch work {
         case .read, .dropOldestReads: hasQueuedReads = true
-        case .apply(let entries), .replay(let entries): if threadYield != nil { recordWrittenKeys(entries) }
+        case .apply(let entries), .replay(let entries): if queuePause != nil { recordWrittenKeys(entries) }
         default: break
         }
     }
 
-    mutating func takeAll() -> [TableWork] {
+    mutating func takeAll() -> [TableRequest] {
         hasQueuedReads = false
         return exchange(&queuedWork, with: [])
     }
@@ -58,7 +58,7 @@ struct TableBacklog {
     /// Whether `query` can be answered now, ahead of the queued entries. Two things must hold: those entries don't change its answer, and
     /// the slot that it has to see (`point`) is either applied or queued.
     func mayAnswerBeforeQueuedWork(_ query: Query, at point: InlineReadRequirements, applied: Slot) -> Bool {
-        guard threadYield != nil, max(lastQueuedSlot, applied) >= point.requiredAppliedSlot,
+        guard queuePause != nil, max(lastQueuedSlot, applied) >= point.requiredAppliedSlot,
             point.readTime.groupClockMilliseconds >= latestQueuedCommandTime
         else { return false }
         guard query.isFromClient, case .keys(let keys) = KeyScope(readBy: query) else { return false }

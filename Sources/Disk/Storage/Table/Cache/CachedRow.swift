@@ -17,7 +17,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         fileprivate(set) var keyExists: Bool = false
         /// Whether the row was used since the eviction sweep last passed it (the reference bit of the CLOCK algorithm).
         var isRecentlyUsed: Bool = false
-        /// Whether the cache has declined to keep this row (`RecentMisses`). It then stays only briefly, for the command that has
+        /// Whether the cache has declined to keep this row (`CacheAdmissionPolicy`). It then stays only briefly, for the command that has
         /// read it.
         var wasRefusedAdmission: Bool = false
         fileprivate let keyLength: UInt32

@@ -5,16 +5,16 @@ import DecreeRows
 ///
 /// It evicts collections by the CLOCK algorithm, and evicts a large collection in small steps.
 final class ElementCache {
-    private var byCollection: [UInt64: CachedElements] = [:]
+    private var elementsByCollection: [UInt64: CachedElements] = [:]
     /// The collection of the last look-up. It saves dictionary look-ups, since a command mostly asks for one collection many times.
     private var lastUsedCollection: CachedElements?
     private var evictionRing: [CachedElements] = []
     private var evictionHand: Int = 0
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
-    private var recentMisses = RecentMisses()
+    private var admissionPolicy = CacheAdmissionPolicy()
     /// The collection of the last cache miss, and the number of its further misses in a row. One command may read several ranges of a
-    /// collection, and these must count as a single miss for the admission policy (`recentMisses`).
+    /// collection, and these must count as a single miss for the admission policy (`admissionPolicy`).
     private var consecutiveMisses: (collection: UInt64, count: Int) = (0, 0)
 
     /// The most elements that the result of a range read may have to be cached. A larger result belongs to a long scan, whose reads keep
@@ -31,29 +31,31 @@ final class ElementCache {
 
     /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
     func element(at subkey: Bytes, of collection: UInt64) -> Bytes?? {
-        guard let cached = find(collection), let value = cached.element(at: subkey) else { return nil }
+        guard let cached = cachedElements(collection), let value = cached.element(at: subkey) else { return nil }
         cached.isRecentlyUsed = true
         return .some(value)
     }
 
     /// Returns the first `limit` elements of the range, or nil for a cache miss.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element]? {
-        guard let cached = find(collection), let found = cached.elements(in: range, limit: limit) else { return nil }
+        guard let cached = cachedElements(collection), let found = cached.elements(in: range, limit: limit) else { return nil }
         cached.isRecentlyUsed = true
         return found
     }
 
-    /// Caches the result of a range read, unless it is too large or the admission policy (`RecentMisses`) refuses the collection.
+    /// Caches the result of a range read, unless it is too large or the admission policy (`CacheAdmissionPolicy`) refuses the collection.
     /// `found` holds the first elements of `range`, at most `limit`. The range must not be empty.
     func addReadResult(_ found: [Element], in range: ElementRange, of collection: UInt64, limit: Int) {
-        guard found.count <= Self.cacheableResultElementsMax, find(collection) != nil || admitAfterMiss(collection) else { return }
+        guard found.count <= Self.cacheableResultElementsMax, cachedElements(collection) != nil || admitAfterMiss(collection) else {
+            return
+        }
         let pageBytes = found.reduce(CachedElements.byteCount(range.lower, range.upper)) {
             $0 + CachedElements.byteCount($1.subkey, $1.value)
         }
         guard pageBytes <= cacheableResultBytesMax else { return }
         // If the read stopped at `limit`, more elements may follow. The range is then known only up to the last element found.
         let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
-        updateThenEvictToFit(find(collection) ?? insert(collection)) { $0.addCompleteRange(found, in: known) }
+        updateThenEvictToFit(cachedElements(collection) ?? addEmptyCollection(collection)) { $0.addCompleteRange(found, in: known) }
     }
 
     /// Returns the range to read ahead after `range`, whose elements are `found`, or nil if that is not worthwhile. Without read-ahead,
@@ -70,15 +72,15 @@ final class ElementCache {
 
     /// Applies a write to the cached elements of its collection, if there are any. A nil `value` removes the element.
     func updateIfCached(_ value: Bytes?, at subkey: Bytes, of collection: UInt64) {
-        guard let cached = find(collection) else { return }
+        guard let cached = cachedElements(collection) else { return }
         if let value, value.count > cacheableResultBytesMax, cached.element(at: subkey) != nil { return remove(cached) }
         updateThenEvictToFit(cached) { $0.updateIfCached(value, at: subkey) }
     }
 
-    func remove(_ collection: UInt64) { if let cached = find(collection) { remove(cached) } }
+    func remove(_ collection: UInt64) { if let cached = cachedElements(collection) { remove(cached) } }
 
     func removeAll() {
-        byCollection = [:]
+        elementsByCollection = [:]
         lastUsedCollection = nil
         evictionRing = []
         byteCount = 0
@@ -95,11 +97,11 @@ final class ElementCache {
     private func admitAfterMiss(_ collection: UInt64) -> Bool {
         consecutiveMisses = (collection, consecutiveMisses.collection == collection ? consecutiveMisses.count + 1 : 0)
         guard consecutiveMisses.count == 0 else { return consecutiveMisses.count > 2 }
-        return recentMisses.admitAfterMiss(of: UInt32(truncatingIfNeeded: collection), cacheBytes: byteCount, bytesMax: bytesMax)
+        return admissionPolicy.admitAfterMiss(of: UInt32(truncatingIfNeeded: collection), cacheBytes: byteCount, bytesMax: bytesMax)
     }
 
-    private func find(_ collection: UInt64) -> CachedElements? {
-        if lastUsedCollection?.collectionID != collection { lastUsedCollection = byCollection[collection] }
+    private func cachedElements(_ collection: UInt64) -> CachedElements? {
+        if lastUsedCollection?.collectionID != collection { lastUsedCollection = elementsByCollection[collection] }
         return lastUsedCollection
     }
 
@@ -121,9 +123,9 @@ final class ElementCache {
         if cached.isEmpty { remove(cached) }
     }
 
-    private func insert(_ collection: UInt64) -> CachedElements {
+    private func addEmptyCollection(_ collection: UInt64) -> CachedElements {
         let cached = CachedElements(of: collection, evictionRingIndex: evictionRing.count)
-        byCollection[collection] = cached
+        elementsByCollection[collection] = cached
         evictionRing.append(cached)
         byteCount += cached.byteCount
         return cached
@@ -133,8 +135,8 @@ final class ElementCache {
         evictionRing[evictionRing.count - 1].evictionRingIndex = cached.evictionRingIndex
         evictionRing.swapAt(cached.evictionRingIndex, evictionRing.count - 1)
         evictionRing.removeLast()
-        byCollection[cached.collectionID] = nil
-        invariant(evictionRing.count == byCollection.count, "each cached collection is in the clock once")
+        elementsByCollection[cached.collectionID] = nil
+        invariant(evictionRing.count == elementsByCollection.count, "each cached collection is in the clock once")
         lastUsedCollection = nil
         byteCount -= cached.byteCount
     }

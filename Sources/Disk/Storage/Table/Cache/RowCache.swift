@@ -17,9 +17,9 @@ final class RowCache {
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
     var rowIDHints = RowIDHints()
-    private var recentMisses = RecentMisses()
-    /// The rows that are cached only briefly because the admission policy (`RecentMisses`) has refused them, oldest first.
-    private var unadmittedRows: Deque<(hash: UInt32, byteCount: Int)> = []
+    private var admissionPolicy = CacheAdmissionPolicy()
+    /// The rows that are cached only briefly because the admission policy (`CacheAdmissionPolicy`) has refused them, oldest first.
+    private var rowsToEvictSoon: Deque<(hash: UInt32, byteCount: Int)> = []
     private var unadmittedRowBytes = 0
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
@@ -60,19 +60,19 @@ final class RowCache {
         while byteCount > bytesMax { advanceEvictionHand() }
     }
 
-    /// Caches a row that was read from the file after a miss. If the admission policy (`RecentMisses`) refuses the row, it is still
+    /// Caches a row that was read from the file after a miss. If the admission policy (`CacheAdmissionPolicy`) refuses the row, it is still
     /// cached briefly, since the same command may ask for it again.
     func addAfterMiss(_ row: InMemoryRow?, at key: HashedKey) {
         guard bytesMax > 0 else { return }
-        let isAdmitted = recentMisses.admitAfterMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
-        while unadmittedRowBytes > min(bytesMax / 16, 1 << 20), let oldest = unadmittedRows.popFirst() {
+        let isAdmitted = admissionPolicy.admitAfterMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
+        while unadmittedRowBytes > min(bytesMax / 16, 1 << 20), let oldest = rowsToEvictSoon.popFirst() {
             unadmittedRowBytes -= oldest.byteCount
             if let (bucket, cached) = rows.find(oldest.hash, where: { $0.header.wasRefusedAdmission }) { evict(cached, at: bucket) }
         }
         put(row, at: key)
         guard !isAdmitted, let cached = find(key)?.item else { return }
         cached.header.wasRefusedAdmission = true
-        unadmittedRows.append((key.hash, cached.byteCount))
+        rowsToEvictSoon.append((key.hash, cached.byteCount))
         unadmittedRowBytes += cached.byteCount
     }
 

@@ -14,43 +14,44 @@ package struct RowIDHintLayout: Hashable {
         }
     }
 
-    static let none = RowIDHintLayout(slotCount: 0, slotBytes: 8, idBits: 0, holdsAllKeys: false)
+    static let none = RowIDHintLayout(slotCount: 0, bytesPerSlot: 8, rowIDBitCount: 0, holdsAllKeys: false)
 
     /// The preferred and the minimum fingerprint width. At the minimum, about one look-up of an absent key in twenty reads a wrong row.
-    private static let fingerprintBits: (ample: Int, fewest: Int) = (16, 9)
+    private static let fingerprintBits: (preferred: Int, minimum: Int) = (16, 9)
     /// A cap on the key count and the row id, so that a damaged value from the file can't overflow the arithmetic here.
-    private static let countMax: UInt64 = 1 << 46
+    private static let keyCountAndRowIDMax: UInt64 = 1 << 46
 
     let slotCount: Int
-    let slotBytes: Int
-    let idBits: Int
+    let bytesPerSlot: Int
+    let rowIDBitCount: Int
     let holdsAllKeys: Bool
 
-    var idMask: UInt64 { 1 << idBits - 1 }
-    var slotMask: UInt64 { .max >> (64 - 8 * slotBytes) }
-    private var byteCount: Int { slotCount * slotBytes }
+    var idMask: UInt64 { 1 << rowIDBitCount - 1 }
+    var slotMask: UInt64 { .max >> (64 - 8 * bytesPerSlot) }
+    private var byteCount: Int { slotCount * bytesPerSlot }
 
-    func homeSlot(of hash: UInt32) -> Int { Int((UInt64(hash) * UInt64(slotCount)) >> 32) }
+    func firstProbedSlot(of hash: UInt32) -> Int { Int((UInt64(hash) * UInt64(slotCount)) >> 32) }
 
-    func fingerprint(of hash: UInt32) -> UInt64 { UInt64(hash) & slotMask >> idBits }
+    func fingerprint(of hash: UInt32) -> UInt64 { UInt64(hash) & slotMask >> rowIDBitCount }
 
     /// Returns a better layout, or nil if this one is good enough. A change loses all hints, so it has to be rare.
     func replacement(for demand: Requirements) -> RowIDHintLayout? {
-        let best = Self.best(for: demand)
+        let bestLayout = Self.bestLayout(for: demand)
         let isOutgrown: Bool =
             holdsAllKeys
-            ? demand.keyCount > slotCount - slotCount / 12 : best.holdsAllKeys || best.slotCount > 2 * slotCount
+            ? demand.keyCount > slotCount - slotCount / 12 : bestLayout.holdsAllKeys || bestLayout.slotCount > 2 * slotCount
         let isTooLarge: Bool =
-            byteCount > (holdsAllKeys ? demand.bytesMaxForAllKeys : demand.bytesMax) || byteCount / 8 > best.byteCount
-        return best != self && (isOutgrown || isTooLarge || demand.largestID > idMask) ? best : nil
+            byteCount > (holdsAllKeys ? demand.bytesMaxForAllKeys : demand.bytesMax) || byteCount / 8 > bestLayout.byteCount
+        return bestLayout != self && (isOutgrown || isTooLarge || demand.largestID > idMask) ? bestLayout : nil
     }
 
-    private static func best(for demand: Requirements) -> RowIDHintLayout {
-        let (keyCount, largestID) = (Int(min(demand.keyCount, countMax)), min(demand.largestID, countMax))
-        let idBits = max(UInt64.bitWidth - (largestID + largestID / 4).leadingZeroBitCount, 16)
-        let (wide, narrow) = ((idBits + fingerprintBits.ample + 7) / 8, (idBits + fingerprintBits.fewest + 7) / 8)
-        func layout(slots: Int, of slotBytes: Int, isForAll: Bool) -> RowIDHintLayout {
-            RowIDHintLayout(slotCount: min(slots, Int(UInt32.max)), slotBytes: slotBytes, idBits: idBits, holdsAllKeys: isForAll)
+    private static func bestLayout(for demand: Requirements) -> RowIDHintLayout {
+        let (keyCount, largestID) = (Int(min(demand.keyCount, keyCountAndRowIDMax)), min(demand.largestID, keyCountAndRowIDMax))
+        let rowIDBitCount = max(UInt64.bitWidth - (largestID + largestID / 4).leadingZeroBitCount, 16)
+        let (wide, narrow) = ((rowIDBitCount + fingerprintBits.preferred + 7) / 8, (rowIDBitCount + fingerprintBits.minimum + 7) / 8)
+        func layout(slots: Int, of bytesPerSlot: Int, isForAll: Bool) -> RowIDHintLayout {
+            RowIDHintLayout(
+                slotCount: min(slots, Int(UInt32.max)), bytesPerSlot: bytesPerSlot, rowIDBitCount: rowIDBitCount, holdsAllKeys: isForAll)
         }
         // Use slightly less than the memory limits, so that a slowly falling limit does not force a new layout again and again.
         let (bytes, bytesForAll) = (demand.bytesMax / 32 * 31, demand.bytesMaxForAllKeys / 32 * 31)

@@ -17,14 +17,14 @@ package struct RowIDHintScan: Sendable {
     let path: String
     let vfs: String?
     let checksums: PageChecksums?
-    /// The `layoutNumber` of the `RowIDHints` when the scan began. If that number changes, the scan is abandoned.
-    let layoutNumber: Int
+    /// The `layoutVersion` of the `RowIDHints` when the scan began. If that number changes, the scan is abandoned.
+    let layoutVersion: Int
     /// The key at which the next step begins. Nil once the scan has ended.
     private var nextKey: Key? = []
 
-    package init(path: String, vfs: String?, checksums: PageChecksums?, layoutNumber: Int) {
+    package init(path: String, vfs: String?, checksums: PageChecksums?, layoutVersion: Int) {
         (self.path, self.vfs, self.checksums) = (path, vfs, checksums)
-        self.layoutNumber = layoutNumber
+        self.layoutVersion = layoutVersion
     }
 
     package var isDone: Bool { nextKey == nil }

@@ -10,7 +10,7 @@ struct PendingChecksumHistory: Sendable {
     private enum VersionContent: Sendable {
         case wholeString(PagedString)
         /// The difference that restores this version from the next version of the same row.
-        case diffFromNextVersion(PagedString.Undo)
+        case diffFromNextVersion(PagedString.ReverseDelta)
 
         var byteCount: Int {
             switch self {

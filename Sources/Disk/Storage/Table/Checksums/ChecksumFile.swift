@@ -56,7 +56,7 @@ struct ChecksumFile: PageChecksumStore {
         walFramesSinceCheckpoint += commit.frameCount
     }
 
-    mutating func recordFullCheckpoint(_ map: PageMap) throws(StorageError) {
+    mutating func recordFullCheckpoint(_ map: PageChecksumMap) throws(StorageError) {
         do throws(StorageError) {
             if walFramesSinceCheckpoint > 0 {
                 appendPosition = try append(.checkpoint)
@@ -70,7 +70,7 @@ struct ChecksumFile: PageChecksumStore {
         }
     }
 
-    private mutating func rewriteWithAllChecksums(_ map: PageMap) throws(StorageError) {
+    private mutating func rewriteWithAllChecksums(_ map: PageChecksumMap) throws(StorageError) {
         let part = tablePath + TableFiles.unfinishedChecksumsFileSuffix
         var next = ChecksumRecord.FilePosition()
         try fileSystem.delete(part)

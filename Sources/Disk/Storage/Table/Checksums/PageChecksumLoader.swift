@@ -24,10 +24,10 @@ struct PageChecksumLoader {
     func createTableAndChecksums() throws(StorageError) -> PageChecksums {
         let bytes = try DatabaseTemplate.createIfMissing(.table, at: tablePath, environment.fileSystem, vfs: environment.vfs)
         fileSystem.prepareWALIndex(of: tablePath)
-        let checksums = PageChecksums(PageMap(unknownBytes: UInt64(bytes.count)))
+        let checksums = PageChecksums(PageChecksumMap(unknownBytes: UInt64(bytes.count)))
         _ = checksums.check(bytes, at: 0)
         let store = try ChecksumFile(ofTable: tablePath, checksums.stored, fileSystem)
-        return PageChecksums(PageMap(checksums: checksums.stored), store: store)
+        return PageChecksums(PageChecksumMap(checksums: checksums.stored), store: store)
     }
 
     /// Returns the page checksums of an existing table, whose write-ahead log is `log`.
@@ -40,7 +40,7 @@ struct PageChecksumLoader {
             let store = ChecksumFile(
                 ofTable: tablePath, appendPosition: state.lastRecordEnd, walFramesSinceCheckpoint: state.walFramesSinceCheckpoint,
                 fileSystem)
-            return PageChecksums(PageMap(checksums: state.pageChecksums, frames: log.committedFrames), store: store)
+            return PageChecksums(PageChecksumMap(checksums: state.pageChecksums, frames: log.committedFrames), store: store)
         case .recomputed(let doubt):
             let checksums = try recompute(log, noticed)
             if let doubt { noticed("\(tablePath): \(doubt), but the table is sound: all rows were checked, and it gets new sums") }
@@ -55,9 +55,9 @@ struct PageChecksumLoader {
 
     private func computeFromFile(_ connection: borrowing Connection) throws(StorageError) -> PageChecksums {
         let byteCount = try fileSystem.byteCount(of: tablePath) ?? 0
-        let checksums = PageChecksums(PageMap(unknownBytes: byteCount))
+        let checksums = PageChecksums(PageChecksumMap(unknownBytes: byteCount))
         for offset in stride(from: 0, to: byteCount, by: Self.readChunkBytes) {
-            _ = checksums.check(try connection.readFile(at: Int(offset), count: Self.readChunkBytes), at: offset)
+            _ = checksums.check(try connection.readMainFile(at: Int(offset), count: Self.readChunkBytes), at: offset)
         }
         return checksums
     }
@@ -99,6 +99,6 @@ struct PageChecksumLoader {
         try fileSystem.sync(store.path)
         try SuspectMarker(ofTable: tablePath, fileSystem).remove()
         try fileSystem.syncDirectory(FileSystem.parentDirectory(of: tablePath))
-        return PageChecksums(PageMap(checksums: checksums, frames: frames), store: store)
+        return PageChecksums(PageChecksumMap(checksums: checksums, frames: frames), store: store)
     }
 }

@@ -11,13 +11,13 @@ enum CPUPrefetch {
         decree_prefetch(start + count - 1)
     }
 
-    @inline(__always) static func arrayElement<Element>(_ index: Int, of array: [Element]) {
+    @inline(__always) static func prefetchElement<Element>(_ index: Int, of array: [Element]) {
         array.withUnsafeBufferPointer { bytes(at: $0.baseAddress.map { $0 + index }, count: MemoryLayout<Element>.stride) }
     }
 
     /// Prefetches an array's header and its first bytes. The array is bit-cast to a pointer, because the usual way to get its address reads
     /// the header, and so would stall on the very cache miss that this avoids.
-    @inline(__always) static func arrayStorage(of array: [UInt8]) {
+    @inline(__always) static func prefetchArrayStorage(of array: [UInt8]) {
         bytes(at: unsafeBitCast(array, to: UnsafeRawPointer.self), count: cacheLineBytes)
     }
 }

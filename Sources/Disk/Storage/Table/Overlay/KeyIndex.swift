@@ -9,7 +9,7 @@ package struct KeyIndex<Item> {
         var item: Item?
     }
 
-    private static var bucketsMin: Int { 16 }
+    private static var bucketCountMin: Int { 16 }
 
     private var buckets: [Bucket] = []
     private var count: Int = 0
@@ -36,7 +36,7 @@ package struct KeyIndex<Item> {
     }
 
     @inline(__always) func prefetchBucket(of hash: UInt32) {
-        if !buckets.isEmpty { CPUPrefetch.arrayElement(Int(hash) & (buckets.count - 1), of: buckets) }
+        if !buckets.isEmpty { CPUPrefetch.prefetchElement(Int(hash) & (buckets.count - 1), of: buckets) }
     }
 
     /// Returns the first bucket with this hash, for prefetching. It compares no keys, so the bucket may be another key's.
@@ -53,7 +53,7 @@ package struct KeyIndex<Item> {
     /// Adds an item. The index must not have one with the same key yet.
     package mutating func insert(_ item: Item, hash: UInt32) {
         count += 1
-        if 2 * count > buckets.count { resize(to: max(Self.bucketsMin, 2 * buckets.count)) }
+        if 2 * count > buckets.count { resize(to: max(Self.bucketCountMin, 2 * buckets.count)) }
         putInFreeBucket(Bucket(hash: hash, item: item))
     }
 
@@ -75,7 +75,7 @@ package struct KeyIndex<Item> {
         }
         buckets[gap] = Bucket()
         // Shrink a sparse index, or the eviction in `RowCache`, which sweeps the buckets, would visit mostly empty ones.
-        if buckets.count > Self.bucketsMin, 16 * count < buckets.count { resize(to: buckets.count / 2) }
+        if buckets.count > Self.bucketCountMin, 16 * count < buckets.count { resize(to: buckets.count / 2) }
     }
 
     private mutating func putInFreeBucket(_ bucket: Bucket) {

@@ -5,7 +5,7 @@ package struct KeyMap<Value> {
     package private(set) var keys: [[UInt8]] = []
     package private(set) var values: [Value] = []
     /// The position of each key in `keys` and `values`.
-    private var positionIndex = KeyIndex<UInt32>()
+    private var positionsByKey = KeyIndex<UInt32>()
 
     package init() {}
 
@@ -17,7 +17,7 @@ package struct KeyMap<Value> {
     /// Sets the key's value to what `next` computes from the previous value. Returns that previous value.
     @inline(__always) mutating func update(_ key: HashedKey, _ next: (Value?) -> Value) -> Value? {
         if let position = position(of: key) { return exchange(&values[position], with: next(values[position])) }
-        positionIndex.insert(UInt32(keys.count), hash: key.hash)
+        positionsByKey.insert(UInt32(keys.count), hash: key.hash)
         keys.append(key.bytes)
         values.append(next(nil))
         return nil
@@ -26,26 +26,26 @@ package struct KeyMap<Value> {
     /// Prefetches these keys into the processor's cache in three passes: buckets, entries, and the bytes that they point to. Each pass
     /// reads the addresses that the one before has fetched.
     @inline(__always) func prefetch(_ hashes: [UInt32], andContents prefetchContents: (Value) -> Void) {
-        for hash in hashes { positionIndex.prefetchBucket(of: hash) }
+        for hash in hashes { positionsByKey.prefetchBucket(of: hash) }
         for hash in hashes { if let position = probablePosition(of: hash) { prefetchEntry(at: position) } }
         for hash in hashes {
             guard let position = probablePosition(of: hash) else { continue }
-            CPUPrefetch.arrayStorage(of: keys[position])
+            CPUPrefetch.prefetchArrayStorage(of: keys[position])
             prefetchContents(values[position])
         }
     }
 
     @inline(__always) func prefetchEntry(at position: Int) {
-        CPUPrefetch.arrayElement(position, of: keys)
-        CPUPrefetch.arrayElement(position, of: values)
+        CPUPrefetch.prefetchElement(position, of: keys)
+        CPUPrefetch.prefetchElement(position, of: values)
     }
 
     private func probablePosition(of hash: UInt32) -> Int? {
-        positionIndex.firstBucketWithHash(of: hash).flatMap { positionIndex[$0] }.map(Int.init)
+        positionsByKey.firstBucketWithHash(of: hash).flatMap { positionsByKey[$0] }.map(Int.init)
     }
 
     private func position(of key: HashedKey) -> Int? {
-        positionIndex.find(key.hash) { key.bytes.isSame(as: keys[Int($0)]) }.map { Int($0.item) }
+        positionsByKey.find(key.hash) { key.bytes.isSame(as: keys[Int($0)]) }.map { Int($0.item) }
     }
 }
 

@@ -32,7 +32,7 @@ extension OverlaidRows {
         }
     }
 
-    mutating func release(_ key: [UInt8]) throws {
+    mutating func removeKeepingElements(_ key: [UInt8]) throws {
         let key = HashedKey(key)
         guard let found = try header(of: key) else { return }
         trackKeyChange(key.bytes, isRemoved: true)
@@ -58,19 +58,21 @@ extension OverlaidRows {
         return found
     }
 
-    func announceRead(elementCount: UInt64) throws(TooMuchWork) { try costMeter.requireReadBudget(Int(clamping: elementCount)) }
+    func checkReadFitsLimit(elementCount: UInt64) throws(TooMuchWork) { try costMeter.requireReadBudget(Int(clamping: elementCount)) }
 
     /// Passes the range's elements to `body` directly from the file, and returns whether that was possible. It is only for a `TableView`
     /// with no unwritten changes to the collection. Other reads must use the cache and stay within their time slice.
     func tryReadingInPlace(_ range: ElementRange, of collection: UInt64, _ body: InPlaceElementVisitor) throws -> Bool {
-        guard isView, !range.isEmpty, !isEntirelyInMemory(collection), elementChangesInMemory(of: collection).isEmpty else { return false }
+        guard belongsToTableView, !range.isEmpty, !isEntirelyInMemory(collection), elementChangesInMemory(of: collection).isEmpty else {
+            return false
+        }
         try fileReader.statementsForLookUp().forEachElement(in: range, of: collection, limit: .max, body)
         return true
     }
 
     /// Returns the first element in a range of a collection's internal index, such as a sorted set's index of ranks. The result is cached
     /// even during a write, which is otherwise not done, since the next write searches the same index.
-    func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
+    func firstRankIndexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
         guard !isRunningQueryOrJob, !range.isEmpty else { return try elements(in: range, of: collection, limit: 1).first }
         let found: [Element] =
             try elementCache.elements(in: range, of: collection, limit: 1) ?? readAndCacheFirstElement(in: range, of: collection)
@@ -166,7 +168,7 @@ extension OverlaidRows {
         if let section = memory.subkeyBounds.countRemovalTowardRefresh(place, of: collection) {
             // Refresh the cached first and last subkey, so that range reads skip the removed elements. If no range has been read, that can
             // wait until the command is done.
-            if costMeter.hasReadElementRange { try refreshSubkeyBounds(of: section) } else { memory.subkeyBounds.refreshLater(section) }
+            if costMeter.hasReadElementRange { try refreshSubkeyBounds(of: section) } else { memory.subkeyBounds.markForRefresh(section) }
         }
     }
 
@@ -176,7 +178,7 @@ extension OverlaidRows {
         let first = try elements(in: all, of: collection, limit: 1).first
         all.isReversed = true
         let last = try elements(in: all, of: collection, limit: 1).first
-        memory.subkeyBounds.setBounds(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: section)
+        memory.subkeyBounds.setSubkeyBounds(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: section)
         costMeter.hasReadElementRange = false
     }
 

@@ -67,7 +67,7 @@ extension OverlaidRows {
         let end = page.count < limit ? ExpiringRow.Position.last : page[page.count - 1].position
         var found = Set(page.map(\.position))
         var rows = page
-        for layer in changeLayers where layer.hasExpiringRows {
+        for layer in inMemoryChangeSets where layer.hasExpiringRows {
             for (key, row) in layer.writtenRows {
                 guard let expiresAt = row.expiresAt else { continue }
                 let own = ExpiringRow.Position(expiresAt: expiresAt, rowID: row.id)

@@ -7,18 +7,20 @@ extension OverlaidRows {
     /// The number of prefix comparisons on keys in memory that count as one unit of a read's CPU cost.
     private static let comparisonsPerWorkUnit: Int = 64
 
-    func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { try mergedKeys(after: id, limit: limit, onlyIn: nil) }
+    func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
+        try keysFromFileAndMemory(after: id, limit: limit, onlyIn: nil)
+    }
 
     func keys(in database: DecreeRows.Database, after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] {
         guard database != .first else { return try keysByFullScan(for: database, after: id, limit: limit) }
-        return try mergedKeys(after: id, limit: limit, onlyIn: database)
+        return try keysFromFileAndMemory(after: id, limit: limit, onlyIn: database)
     }
 
     /// Returns the keys with this prefix, or nil if they exceed `limit` or the size limit of `KeysWithPrefix`. The result does not depend
     /// on which rows have been written to the file, so it is the same on all replicas.
     func keys(withPrefix prefix: Bytes, limit: Int) throws -> [Key]? {
         var found = KeysWithPrefix(limit: limit)
-        for layer in changeLayers {
+        for layer in inMemoryChangeSets {
             try costMeter.addReadCost(layer.createdRows.count / Self.comparisonsPerWorkUnit)
             for row in layer.createdRows where row.key.starts(with: prefix) && stillExists(row) {
                 try costMeter.addReadCost(1)
@@ -39,7 +41,9 @@ extension OverlaidRows {
     }
 
     /// Returns up to `limit` keys with ids above `id`, ascending by id and without duplicates.
-    private func mergedKeys(after id: UInt64, limit: Int, onlyIn database: DecreeRows.Database?) throws -> [(id: UInt64, key: Key)] {
+    private func keysFromFileAndMemory(after id: UInt64, limit: Int, onlyIn database: DecreeRows.Database?) throws -> [(
+        id: UInt64, key: Key
+    )] {
         var found: [(id: UInt64, key: Key)] = []
         var position = id
         var pageLimit = limit
@@ -53,7 +57,7 @@ extension OverlaidRows {
             // Double the limit of the next query. Many of the file's rows may be deleted in memory, and with a small limit it would take
             // many queries to skip them.
             pageLimit = max(pageLimit, min(2 * pageLimit, Self.filePageKeysMax))
-            var sources = [page[...]] + changeLayers.map { $0.createdRows(after: position, onlyIn: database) }
+            var sources = [page[...]] + inMemoryChangeSets.map { $0.createdRows(after: position, onlyIn: database) }
             while found.count < limit, let next = Self.popKeyWithLowestID(from: &sources), next.id <= end {
                 if next.id > position, stillExists(next) { found.append(next) }
                 position = max(position, next.id)

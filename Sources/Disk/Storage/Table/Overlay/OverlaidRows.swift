@@ -57,7 +57,7 @@ struct OverlaidRows: Rows {
     /// A quarter of the table's share of cache memory. `resizeCaches` derives each cache's limit from it.
     private var bytesPerCache: Int
     /// Whether these are the rows of a `TableView`, which has no caches.
-    let isView: Bool
+    let belongsToTableView: Bool
     /// Whether a query or a `TableJob` is running, as opposed to a write. Only then do reads fill `elementCache`, since a write mostly
     /// reads elements that it is about to replace.
     var isRunningQueryOrJob: Bool = false
@@ -73,14 +73,14 @@ struct OverlaidRows: Rows {
     private var trackedChangesIncludeRemoveAll = false
     private var trackedElementChanges: [ElementChange] = []
 
-    init(_ memory: InMemoryState, over stored: FileReader, cachedBytesMax: Int, isView: Bool = false) {
-        self.isView = isView
+    init(_ memory: InMemoryState, over stored: FileReader, cachedBytesMax: Int, belongsToTableView: Bool = false) {
+        self.belongsToTableView = belongsToTableView
         bytesPerCache = cachedBytesMax
         rowCache = RowCache(bytesMax: cachedBytesMax)
         elementCache = ElementCache(bytesMax: cachedBytesMax)
         self.memory = memory
         self.fileReader = stored
-        if !isView { resizeRowIDHints() }
+        if !belongsToTableView { resizeRowIDHints() }
     }
 
     /// Divides a budget of three times `byteCount` among four caches: row id hints, pages, rows and elements. The hints' memory is taken
@@ -102,13 +102,13 @@ struct OverlaidRows: Rows {
     }
 
     private func resizeRowIDHints() {
-        rowCache.rowIDHints.adapt(
+        rowCache.rowIDHints.replaceLayoutIfNeeded(
             to: RowIDHintLayout.Requirements(
                 keyCount: count, largestID: largestID, bytesMax: bytesPerCache / 4 * 3, bytesMaxForAllKeys: bytesPerCache / 4 * 9))
     }
 
     var count: UInt64 { memory.keyCount }
-    var others: OtherDatabaseKeyCounts { memory.otherDatabaseKeyCounts }
+    var otherDatabaseCounts: OtherDatabaseKeyCounts { memory.otherDatabaseKeyCounts }
     var ttlCounts: TTLCounts { memory.ttlCounts }
     var largestID: UInt64 { memory.largestRowID }
     var time: UInt64 { memory.logTimeMilliseconds }
@@ -117,9 +117,9 @@ struct OverlaidRows: Rows {
 
     mutating func clearTime() { memory.logTimeMilliseconds = 0 }
 
-    mutating func note(expired: ExpiredCounts) { self.expiredKeyAndFieldCounts.add(expired) }
+    mutating func recordRemovals(expired: ExpiredCounts) { self.expiredKeyAndFieldCounts.add(expired) }
 
-    mutating func hide(_ flushed: FlushedRows) { memory.rowsHiddenByFlush = flushed }
+    mutating func hideFlushedRows(_ flushed: FlushedRows) { memory.rowsHiddenByFlush = flushed }
 
     mutating func reserveCollectionID() -> UInt64 {
         memory.largestRowID += 1
@@ -187,13 +187,13 @@ struct OverlaidRows: Rows {
 
     /// Turns the changes since the last batch into a new batch. Returns it, and the previous batch for the caller to free. Look-ups no
     /// longer need the previous one: it has been written by now, or the table is closing.
-    mutating func takeBatch() -> (batch: RowChanges, obsolete: ObsoleteChanges) {
+    mutating func takeBatch() -> (batch: RowChanges, obsolete: ChangesToFree) {
         invariant(!fileReader.holdsFileLocks, "the reader sees each batch that memory has dropped")
         let batch = memory.changesSinceLastBatch
         memory.lastBatchNumber += 1
         resizeRowIDHints()
         memory.changesSinceLastBatch = RowChanges(after: memory.largestRowID)
-        let obsolete = ObsoleteChanges(exchange(&memory.lastBatch, with: batch))
+        let obsolete = ChangesToFree(exchange(&memory.lastBatch, with: batch))
         memory.hasAllRowsInMemory = batch.clearsAllRows || (memory.hasAllRowsInMemory && batch.largestRowIDBeforeChanges == 0)
         memory.subkeyBounds.keepOnlyCollections { batch.elementChangesByCollection[$0] != nil }
         return (batch, obsolete)
@@ -372,7 +372,7 @@ struct OverlaidRows: Rows {
         switch try fetchFromFile(key, valueBytesMax: valueBytesMax) {
         case nil: return nil
         case .whole(let row)?: return unlessExpiredOrFlushed(row, of: key.bytes)
-        case .withoutValue?: throw TooMuchWork()
+        case .headerOnly?: throw TooMuchWork()
         }
     }
 
@@ -394,7 +394,7 @@ struct OverlaidRows: Rows {
     func length(of key: [UInt8]) throws -> Int? {
         let hashed = HashedKey(key)
         guard case .miss = lookUpInMemory(hashed),
-            case .withoutValue(let row, let length)? = try fetchFromFile(hashed, valueBytesMax: Self.nonOverflowValueBytesMax)
+            case .headerOnly(let row, let length)? = try fetchFromFile(hashed, valueBytesMax: Self.nonOverflowValueBytesMax)
         else { return try stringRow(of: hashed)?.value.count }
         return isExpiredOrFlushed(row, of: key) ? nil : length
     }
@@ -531,7 +531,7 @@ struct OverlaidRows: Rows {
 
     /// The sets of changes in memory that look-ups have to consider, newest first. The last batch is left out if all rows were removed
     /// after it.
-    var changeLayers: [RowChanges] {
+    var inMemoryChangeSets: [RowChanges] {
         memory.changesSinceLastBatch.clearsAllRows ? [memory.changesSinceLastBatch] : [memory.changesSinceLastBatch, memory.lastBatch]
     }
 }

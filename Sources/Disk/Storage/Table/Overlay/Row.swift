@@ -49,19 +49,19 @@ struct RowHeader: Hashable, Sendable {
 enum RowReadFromFile {
     case whole(InMemoryRow)
     /// The row's string was longer than the caller's limit, so only its length was read.
-    case withoutValue(RowHeader, length: Int)
+    case headerOnly(RowHeader, length: Int)
 
     var rowID: UInt64 {
         switch self {
         case .whole(let row): row.id
-        case .withoutValue(let header, _): header.id
+        case .headerOnly(let header, _): header.id
         }
     }
 
     var header: RowHeader {
         switch self {
         case .whole(let row): row.header
-        case .withoutValue(let header, _): header
+        case .headerOnly(let header, _): header
         }
     }
 }

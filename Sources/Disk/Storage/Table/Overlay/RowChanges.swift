@@ -10,7 +10,9 @@ struct RowChange: Sendable {
     /// insert, an update and a delete.
     let idInFile: UInt64?
 
-    @inline(__always) fileprivate func prefetchValue() { if case .flat(let bytes)? = row?.value { CPUPrefetch.arrayStorage(of: bytes) } }
+    @inline(__always) fileprivate func prefetchValue() {
+        if case .flat(let bytes)? = row?.value { CPUPrefetch.prefetchArrayStorage(of: bytes) }
+    }
 }
 
 /// The net changes to a table's rows and elements over a range of slots. One batch writes them into the file.
@@ -36,7 +38,7 @@ struct RowChanges: Sendable {
     /// The ids of the removed collections whose elements have to be deleted from the file: those that existed before these changes.
     private(set) var removedCollectionIDs: [UInt64] = []
     /// The element changes of large collections that have been removed. Freeing them here would be slow, so they are kept until the
-    /// writer's thread frees the whole batch (`ObsoleteChanges`).
+    /// writer's thread frees the whole batch (`ChangesToFree`).
     private var elementChangesToFreeLater: [SortedMap] = []
     /// Freeing or iterating over more elements than this would block the table's thread for too long.
     static let largeCollectionElementCount: Int = 4096
@@ -153,7 +155,7 @@ struct RowChanges: Sendable {
 
 /// The changes of a written batch, which the table does not need any more. Freeing them takes about as long as applying them did, so the
 /// writer's thread does it.
-final class ObsoleteChanges: Sendable {
+final class ChangesToFree: Sendable {
     private let changes: Mutex<RowChanges?>
 
     init(_ changes: RowChanges) { self.changes = Mutex(changes) }

@@ -60,14 +60,14 @@ package struct SubkeyBoundsCache: Sendable {
     }
 
     /// Remembers that the section's first and last subkey have to be read again once the current command is done.
-    mutating func refreshLater(_ section: CollectionSection) {
+    mutating func markForRefresh(_ section: CollectionSection) {
         if !sectionsToRefreshLater.contains(section) { sectionsToRefreshLater.append(section) }
     }
 
     mutating func takeSectionsToRefresh() -> [CollectionSection] { exchange(&sectionsToRefreshLater, with: []) }
 
     /// Stores the first and last subkey that were read for a section. `ends` is nil if it has no elements.
-    package mutating func setBounds(_ ends: (first: [UInt8], last: [UInt8])?, in section: CollectionSection) {
+    package mutating func setSubkeyBounds(_ ends: (first: [UInt8], last: [UInt8])?, in section: CollectionSection) {
         boundsBySection[section] = ends.map { ElementRange(from: $0.first, to: $0.last + [0]) }
     }
 

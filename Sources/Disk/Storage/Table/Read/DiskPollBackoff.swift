@@ -21,7 +21,7 @@ package struct DiskPollBackoff {
 
     /// Records one poll. `page` is the file offset of the page that the read still lacks, or nil if the awaited page has arrived. Returns
     /// false if the read has polled too often, and should block its thread instead.
-    package mutating func admitPoll(forPageAt page: Int64?) -> Bool {
+    package mutating func tryCountPoll(forPageAt page: Int64?) -> Bool {
         pollsForCurrentPage = exchange(&awaitedPageOffset, with: page) == page && page != nil ? pollsForCurrentPage + 1 : 0
         if isFirstPollForPage { polledPageCount += 1 }
         return polledPageCount <= Self.pagesPolledPerReadMax && pollsForCurrentPage < Self.pollsPerPageMax

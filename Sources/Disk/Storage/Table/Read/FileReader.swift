@@ -14,7 +14,7 @@ final class FileReader {
     private var prefetchesSinceLastLookUp = 0
     private var openStatements: ReadStatements?
     /// The I/O error from opening the file. It is kept for the next look-up to throw, since a read-ahead ignores errors.
-    private var openingFailure: StorageError?
+    private var errorFromOpening: StorageError?
     private var pageCacheBytes = 16 << 20
     /// The table's state when this reader last closed the file. On reopening, the file must not be older than that.
     private var stateAtClosing: TableState?
@@ -37,7 +37,7 @@ final class FileReader {
     func resizePageCache(byteCount: Int) throws(StorageError) {
         guard byteCount != pageCacheBytes else { return }
         pageCacheBytes = byteCount
-        try openStatements?.connection.limitCache(byteCount: byteCount)
+        try openStatements?.connection.limitPageCache(byteCount: byteCount)
     }
 
     /// Returns whether a prefetch is worthwhile: whether any look-up read the file during the last 16 calls of this function. So callers
@@ -100,14 +100,14 @@ final class FileReader {
 
     func open() throws(StorageError) -> ReadStatements {
         if let openStatements { return openStatements }
-        if let openingFailure { throw openingFailure }
+        if let errorFromOpening { throw errorFromOpening }
         do throws(StorageError) {
             let reader = try ReadStatements(path: path, cacheBytes: pageCacheBytes, vfs: vfs, checksums: checksums)
             if let state = stateAtClosing { try reader.verifyFileState(isAtLeast: state) }
             self.openStatements = reader
             return reader
         } catch {
-            if error.kind == .inputOutput { openingFailure = error }
+            if error.kind == .inputOutput { errorFromOpening = error }
             throw error
         }
     }

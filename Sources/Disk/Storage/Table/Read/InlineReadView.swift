@@ -20,7 +20,7 @@ struct InlineReadView: ReadableRows {
     private static let bytesChargedPerLookUp: Int = 256
 
     var count: UInt64 { rows.pointee.count }
-    var others: OtherDatabaseKeyCounts { rows.pointee.others }
+    var otherDatabaseCounts: OtherDatabaseKeyCounts { rows.pointee.otherDatabaseCounts }
     var largestID: UInt64 { rows.pointee.largestID }
     var nextCollectionID: UInt64 { rows.pointee.nextCollectionID }
 

@@ -29,7 +29,7 @@ final class TableView: RowsView {
         let stored = FileReader(path: path, vfs: file.vfs, checksums: file.checksums)
         try stored.resizePageCache(byteCount: Self.pageCacheBytes)
         try stored.pinReadSnapshot()
-        rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0, isView: true))
+        rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0, belongsToTableView: true))
     }
 
     /// Whether this view's read transaction can also serve `later`, a newer state of the rows. It can if the file is the same, and no batch
@@ -42,29 +42,29 @@ final class TableView: RowsView {
     func read(over memory: OverlaidRows.InMemoryState? = nil, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
         try rows.withLock { rows in
             guard let memory else { return try body(rows) }
-            return try body(OverlaidRows(memory, over: rows.fileReader, cachedBytesMax: 0, isView: true))
+            return try body(OverlaidRows(memory, over: rows.fileReader, cachedBytesMax: 0, belongsToTableView: true))
         }
     }
 
-    func row(of key: Key) throws -> FoundRow? { try reportingErrors { try $0.found(at: key, reading: .max) } }
+    func row(of key: Key) throws -> FoundRow? { try withErrorReporting { try $0.found(at: key, reading: .max) } }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try reportingErrors { try $0.element(at: subkey, of: collection) }
+        try withErrorReporting { try $0.element(at: subkey, of: collection) }
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        try reportingErrors { try $0.elements(in: range, of: collection, limit: limit) }
+        try withErrorReporting { try $0.elements(in: range, of: collection, limit: limit) }
     }
 
     func answer(_ query: Query, _ machine: StateMachine) throws -> Outcome {
-        try reportingErrors { try $0.answer(query, at: ReadTime(), machine) }
+        try withErrorReporting { try $0.answer(query, at: ReadTime(), machine) }
     }
 
     func withRows<Value: Sendable>(_ body: (any ReadableRows) throws -> Value) throws -> Value {
-        try reportingErrors { (rows: borrowing OverlaidRows) in try body(copy rows) }
+        try withErrorReporting { (rows: borrowing OverlaidRows) in try body(copy rows) }
     }
 
-    private func reportingErrors<Value: Sendable>(_ read: (borrowing OverlaidRows) throws -> Value) throws -> Value {
+    private func withErrorReporting<Value: Sendable>(_ read: (borrowing OverlaidRows) throws -> Value) throws -> Value {
         do { return try rows.withLock { try read($0) } } catch {
             onFailure(StorageError(reading: error, path: path))
             throw error

@@ -22,7 +22,7 @@ final class ReadStatements {
     init(path: String, cacheBytes: Int, vfs: String?, checksums: PageChecksums?) throws(StorageError) {
         connection = try Connection(
             path: path, access: .readOnly, busyTimeout: Int32(Database.readBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)
-        try connection.limitCache(byteCount: cacheBytes)
+        try connection.limitPageCache(byteCount: cacheBytes)
         begin = try connection.prepare("BEGIN")
         commit = try connection.prepare("COMMIT")
         let row = """
@@ -81,7 +81,7 @@ final class ReadStatements {
                 let header = RowHeader(
                     id: id, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt, checksum: checksum, kind: nil,
                     collectionHeader: [])
-                return .withoutValue(header, length: length)
+                return .headerOnly(header, length: length)
             }
             let value = select.bytes(6)
             let computed: UInt64 = value.withUnsafeBytes {

@@ -20,7 +20,7 @@ package class ReplayTracer {
     /// steps, and the slot of the commit for a cross-shard transaction.
     private var originsBySlot: [Slot: CommandOrigin] = [:]
     private var prepareOriginByTransaction: [TransactionID: CommandOrigin] = [:]
-    private var lastWrite: (slot: Slot, position: Int?) = (.none, nil)
+    private var lastWritePosition: (slot: Slot, position: Int?) = (.none, nil)
 
     /// Called each time that the table is opened, before any entry is applied.
     func attach(to machine: StateMachine, _ rows: OverlaidRows) throws { transfers = machine.transfers }
@@ -30,7 +30,7 @@ package class ReplayTracer {
         var origin =
             originsBySlot[slot]
             ?? (slot == currentEntry.slot ? currentEntry : CommandOrigin(slot: slot, stamp: currentEntry.stamp, of: nil))
-        if lastWrite.slot == slot { origin.position = lastWrite.position }
+        if lastWritePosition.slot == slot { origin.position = lastWritePosition.position }
         return origin
     }
 
@@ -46,7 +46,7 @@ package class ReplayTracer {
     }
 
     func willApplyWrite(_ mutation: Mutation, at slot: Slot, position: Int?, _ rows: borrowing OverlaidRows) throws {
-        lastWrite = (slot, position)
+        lastWritePosition = (slot, position)
     }
 
     /// Called after each step of a write. `isLast` means that the write is complete.

@@ -18,7 +18,7 @@ struct ElementWriter: ~Copyable {
             """
             INSERT INTO element_rows (place, value, collection, checksum, long_value) VALUES (?1, ?2, ?3, ?4, ?5)
             ON CONFLICT DO UPDATE SET value = excluded.value, checksum = excluded.checksum, long_value = excluded.long_value
-            WHERE \(OverwriteInPlace.condition(newValue: "excluded.value"))
+            WHERE \(InPlaceUpdateRule.condition(newValue: "excluded.value"))
             """)
         let delete = try connection.prepare("DELETE FROM element_rows WHERE collection = ?2 AND place = ?1")
         let putLong = try connection.prepare("INSERT INTO long_values (value) VALUES (?1)")
@@ -52,15 +52,17 @@ struct ElementWriter: ~Copyable {
         }
         let inline = longValueID == nil ? value : []
         let checksum = Element.checksum(place, value)
-        if try tryUpserting(inline, longValueID, checksum, at: place, of: collection) { return }
+        if try tryUpsertElement(inline, longValueID, checksum, at: place, of: collection) { return }
         try Self.bindAndRun(deleteElement, place, collection)
-        guard try tryUpserting(inline, longValueID, checksum, at: place, of: collection) else {
+        guard try tryUpsertElement(inline, longValueID, checksum, at: place, of: collection) else {
             throw .missingRow(id: collection, of: "element_rows", in: upsertElement.path)
         }
     }
 
-    /// Inserts or updates an element. Returns false, and changes nothing, if its old value is much longer (`OverwriteInPlace`).
-    private borrowing func tryUpserting(_ inline: Bytes, _ longValueID: Int64?, _ checksum: UInt64, at place: Bytes, of collection: UInt64)
+    /// Inserts or updates an element. Returns false, and changes nothing, if its old value is much longer (`InPlaceUpdateRule`).
+    private borrowing func tryUpsertElement(
+        _ inline: Bytes, _ longValueID: Int64?, _ checksum: UInt64, at place: Bytes, of collection: UInt64
+    )
         throws(StorageError) -> Bool
     {
         // Bind the parameters directly, since the generic helper `binding` would reset the statement twice more. That is safe, because

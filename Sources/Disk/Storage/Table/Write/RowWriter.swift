@@ -4,36 +4,36 @@ import DecreeSQLite
 
 /// Writes a batch's changed rows into the SQL table `key_values`, and their elements too, inside a transaction of the caller.
 struct RowWriter: ~Copyable {
-    private let insert: Statement
-    private let update: Statement
+    private let insertStatement: Statement
+    private let updateStatement: Statement
     /// The update for a row that has no TTL before or after. It does not set `expires_at`, so SQLite leaves the index of expiry times
     /// alone.
     private let updateRowThatHasNoTTL: Statement
-    private let delete: Statement
+    private let deleteStatement: Statement
     private let elementWriter: ElementWriter
 
     init(_ connection: borrowing Connection) throws(StorageError) {
-        let insert = try connection.prepare(
+        let insertStatement = try connection.prepare(
             """
             INSERT INTO key_values (key, value, modified_slot, checksum, id, expires_at, kind, created_slot)
             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
             """)
-        let update = try connection.prepare(
+        let updateStatement = try connection.prepare(
             """
             UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4, expires_at = ?6
-            WHERE id = ?5 AND \(OverwriteInPlace.condition(newValue: "?2"))
+            WHERE id = ?5 AND \(InPlaceUpdateRule.condition(newValue: "?2"))
             """)
         let updatePersistent = try connection.prepare(
             """
             UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4
-            WHERE id = ?5 AND expires_at IS NULL AND \(OverwriteInPlace.condition(newValue: "?2"))
+            WHERE id = ?5 AND expires_at IS NULL AND \(InPlaceUpdateRule.condition(newValue: "?2"))
             """)
-        let delete = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
+        let deleteStatement = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
         let elements = try ElementWriter(connection)
-        self.insert = insert
-        self.update = update
+        self.insertStatement = insertStatement
+        self.updateStatement = updateStatement
         self.updateRowThatHasNoTTL = updatePersistent
-        self.delete = delete
+        self.deleteStatement = deleteStatement
         self.elementWriter = elements
     }
 
@@ -50,8 +50,8 @@ struct RowWriter: ~Copyable {
         try changes.forEachUpsert { (row, isInFile, key) throws(StorageError) in
             if isInFile {
                 if row.expiresAt == nil, try Self.tryWritingRow(row, by: updateRowThatHasNoTTL) { return }
-                try update.bind(row.expiresAt, at: 6)
-                if try Self.tryWritingRow(row, by: update) { return }
+                try updateStatement.bind(row.expiresAt, at: 6)
+                if try Self.tryWritingRow(row, by: updateStatement) { return }
                 try deleteRow(row.id)
             }
             try insertRow(row, at: key())
@@ -62,17 +62,21 @@ struct RowWriter: ~Copyable {
     }
 
     private borrowing func deleteRow(_ id: UInt64) throws(StorageError) {
-        try delete.bind(id, at: 1)
-        guard try delete.runReturningChangeCount() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
+        try deleteStatement.bind(id, at: 1)
+        guard try deleteStatement.runReturningChangeCount() == 1 else {
+            throw .missingRow(id: id, of: "key_values", in: deleteStatement.path)
+        }
     }
 
     private borrowing func insertRow(_ row: InMemoryRow, at key: Key) throws(StorageError) {
         try key.span.withUnsafeBytes { (key) throws(StorageError) in
-            try insert.bind(key, at: 1)
-            try insert.bind(row.expiresAt, at: 6)
-            try insert.bind(row.kind.kindColumnValue, at: 7)
-            try insert.bind(row.createdSlot, at: 8)
-            guard try Self.tryWritingRow(row, by: insert) else { throw .missingRow(id: row.id, of: "key_values", in: insert.path) }
+            try insertStatement.bind(key, at: 1)
+            try insertStatement.bind(row.expiresAt, at: 6)
+            try insertStatement.bind(row.kind.kindColumnValue, at: 7)
+            try insertStatement.bind(row.createdSlot, at: 8)
+            guard try Self.tryWritingRow(row, by: insertStatement) else {
+                throw .missingRow(id: row.id, of: "key_values", in: insertStatement.path)
+            }
         }
     }
 

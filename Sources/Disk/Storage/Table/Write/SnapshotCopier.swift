@@ -35,7 +35,7 @@ struct SnapshotCopier: ~Copyable {
     let destinationPath: String
     /// The page checksums of the copy. They detect damage to it until the hash of the finished snapshot has been computed.
     let checksums: PageChecksums
-    private let sqliteBackup: Backup
+    private let sqliteBackup: SQLiteBackup
     private let destination: Connection
 
     /// The pages that one step copies: 1 MiB, so that the writer's other work does not wait long. Only the last step can be larger, since
@@ -45,11 +45,11 @@ struct SnapshotCopier: ~Copyable {
 
     /// Begins copying `table` to `path`, which must be missing or empty. That file is a valid database only once the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
-        let checksums = PageChecksums(PageMap(checksums: []))
+        let checksums = PageChecksums(PageChecksumMap(checksums: []))
         let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, checksums: checksums)
         // The copy needs neither a journal nor syncs of its own, since no other connection sees it before it is complete and synced.
         try destination.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -4096")
-        sqliteBackup = try Backup(from: table, to: destination)
+        sqliteBackup = try SQLiteBackup(from: table, to: destination)
         self.destination = destination
         self.destinationPath = path
         self.checksums = checksums

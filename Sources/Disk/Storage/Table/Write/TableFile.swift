@@ -28,7 +28,7 @@ struct TableFile: ~Copyable {
     let freePageShrinkThreshold: Int
     /// The copy of this file into a snapshot, while one is in flight.
     var snapshotCopier: SnapshotCopier?
-    private var scrub = TableScrub()
+    private var scrub = TableScrubber()
     /// The number of consecutive scrub passes (background checks of all pages) during which nothing was written.
     private var scrubPassesWithoutChange = 0
     private var committedSlotAtLastScrub = Slot.none
@@ -137,7 +137,7 @@ struct TableFile: ~Copyable {
     mutating func resizePageCache(byteCount: Int) throws(StorageError) {
         guard byteCount != pageCacheBytes else { return }
         pageCacheBytes = byteCount
-        try connection.limitCache(byteCount: byteCount)
+        try connection.limitPageCache(byteCount: byteCount)
     }
 
     /// Throws if the file or its write-ahead log was deleted or replaced while open. It has to run between transactions, since it may make
@@ -150,8 +150,8 @@ struct TableFile: ~Copyable {
         guard try scrub.checkPagesReturningIsDone(connection, checksums) else { return 1 }
         scrubPassesWithoutChange = committedSlotAtLastScrub == committedUpTo ? scrubPassesWithoutChange + 1 : 0
         if scrubPassesWithoutChange > 0 {
-            try connection.rebuildLogIndexIfDamaged()
-            connection.releaseCache()
+            try connection.rebuildWALIndexIfDamaged()
+            connection.releasePageCache()
         }
         committedSlotAtLastScrub = committedUpTo
         return [1, 8, 64, 512][min(scrubPassesWithoutChange, 3)]
@@ -175,8 +175,8 @@ struct TableFile: ~Copyable {
             guard try walLimit.tryBringWALWithinLimit(connection) else { return .longRunningReader([]) }
             let transaction = try connection.begin()
             try rowWriter.write(batch.rowChanges, removalPagesMax: batch.elementDeletionPageBudget, connection)
-            try sessionTable.write(batch.machineChanges.sessions)
-            try batch.machineChanges.write(connection)
+            try sessionTable.write(batch.auxiliaryStateChanges.sessions)
+            try batch.auxiliaryStateChanges.write(connection)
             try RefusedCommandTable.write(batch.refusedCommands, at: batch.state.appliedUpTo, connection)
             try batch.state.updateRow(with: updateStateStatement)
             try transaction.commit()
@@ -200,7 +200,7 @@ struct TableFile: ~Copyable {
         didCheckpointHitFullDisk = false
         // In a large table, checkpoint right after each full batch. One checkpoint for several full batches would take so long that the
         // next batch fills up and clients' writes stall. It would save work only in a small table, where batches write the same pages.
-        let frames = connection.framesInLog
+        let frames = connection.walFrameCount
         let isEarly =
             exchange(&wasLastBatchFull, with: false) && frames >= walTruncationThresholdFrames / 4 && checksums.pageCount >= 8 * frames
         do throws(StorageError) {

@@ -36,10 +36,10 @@ extension TableWriter {
         let byteCount = UInt64(try file.pageCount() * DatabaseKind.pageBytes)
         let written = try environment.fileSystem.byteCount(of: path) ?? 0
         snapshotPathWithReservedSpace.withLock { $0 = path }
-        guard let shortage = snapshotSpace.claimSpace(path, byteCount: byteCount, written: written) else { return nil }
+        guard let shortage = snapshotSpace.reserveSpace(path, byteCount: byteCount, written: written) else { return nil }
         file.snapshotCopier = nil
         try environment.fileSystem.delete(path)
-        snapshotSpace.releaseClaimedSpace(path)
+        snapshotSpace.releaseReservedSpace(path)
         return shortage
     }
 

@@ -94,13 +94,13 @@ final class TableWriter: Sendable {
                 return file.pendingBatches.count == 1
             }
             if isFirst == true { writeNextBatch(written) }
-            releaseMemory(afterBatchOf: batch.rowChanges.memoryBytes)
+            trimHeapIfLoadEnded(afterBatchOf: batch.rowChanges.memoryBytes)
         }
     }
 
     /// Returns free heap memory to the system when a small batch follows large ones, which marks the end of a bulk load such as a shard
     /// split. Returning it during the load would be wasted, since the load keeps reusing it.
-    private func releaseMemory(afterBatchOf byteCount: Int) {
+    private func trimHeapIfLoadEnded(afterBatchOf byteCount: Int) {
         if byteCount >= Self.largeBatchBytes { hadLargeBatchSinceHeapTrim.store(true, ordering: .relaxed) }
         if byteCount < Self.largeBatchBytes / 16, hadLargeBatchSinceHeapTrim.exchange(false, ordering: .relaxed) {
             HeapTrimmer.scheduleTrim()
@@ -315,7 +315,7 @@ final class TableWriter: Sendable {
         executor.enqueue { [self] in
             // Release the disk space that is reserved for a snapshot. The snapshot store can't be relied on for that, since it may have
             // closed before the last reservation was made.
-            if let path = snapshotPathWithReservedSpace.withLock({ $0.take() }) { snapshotSpace.releaseClaimedSpace(path) }
+            if let path = snapshotPathWithReservedSpace.withLock({ $0.take() }) { snapshotSpace.releaseReservedSpace(path) }
             _ = file.perform { (file) throws(StorageError) in
                 file.snapshotCopier = nil
                 while let batch = file.pendingBatches.first, try file.write(batch) == nil { file.pendingBatches.removeFirst() }

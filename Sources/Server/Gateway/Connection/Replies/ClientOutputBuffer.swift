@@ -9,7 +9,7 @@ final class ClientOutputBuffer {
     /// Whether the channel is writable, as it last reported. This is cached, since asking the channel costs more.
     var isChannelWritable = true
     /// Writes directly to the socket. Nil if everything has to go through the channel, as with TLS.
-    var directWriter: DirectSocketWriter?
+    var directSocketWriter: DirectSocketWriter?
     private let chunkBytesMax: Int
     private var fullChunks = CircularBuffer<ByteBuffer>()
     private var bytesInFullChunks = 0
@@ -40,7 +40,7 @@ final class ClientOutputBuffer {
         let earlier = totalFlushedBytes
         // Send a long reply one chunk at a time. That keeps the channel's buffer small, so that a channel which stays unwritable means a
         // slow client.
-        while isChannelWritable, let chunk = takeChunk() { send(chunk, context) }
+        while isChannelWritable, let chunk = takeFullChunk() { send(chunk, context) }
         if isChannelWritable, currentChunk.readableBytes > 0 {
             send(currentChunk, context)
             currentChunk.clear()
@@ -63,7 +63,7 @@ final class ClientOutputBuffer {
         context.writeAndFlush(NIOAny(ByteBuffer())).assumeIsolated().whenComplete { _ in body() }
     }
 
-    private func takeChunk() -> ByteBuffer? {
+    private func takeFullChunk() -> ByteBuffer? {
         guard !fullChunks.isEmpty else { return nil }
         guard fullChunks[fullChunks.startIndex].readableBytes > chunkBytesMax else {
             let chunk = fullChunks.removeFirst()
@@ -76,7 +76,7 @@ final class ClientOutputBuffer {
 
     private func send(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {
         totalFlushedBytes += bytes.readableBytes
-        let directCount = directWriter?.send(bytes) ?? 0
+        let directCount = directSocketWriter?.send(bytes) ?? 0
         guard directCount < bytes.readableBytes else { return }
         var rest = bytes
         rest.moveReaderIndex(forwardBy: directCount)

@@ -6,16 +6,16 @@ package import NIOCore
 /// bytes, as TLS does.
 package struct DirectSocketWriter {
     private let channel: any Channel
-    private let descriptor: Int32
+    private let socketDescriptor: Int32
     /// Whether the channel may still have bytes queued from an earlier, incomplete send. A direct send must not overtake them.
     private var channelMayHaveQueuedBytes = false
 
     /// Returns nil if the channel has no socket descriptor to write to.
     package init?(_ channel: any Channel) {
-        let descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }
-        guard let descriptor else { return nil }
+        let socketDescriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }
+        guard let socketDescriptor else { return nil }
         self.channel = channel
-        self.descriptor = descriptor
+        self.socketDescriptor = socketDescriptor
     }
 
     /// Sends as much as the socket accepts without blocking, and returns how many bytes that was. The caller gives the rest to the channel,
@@ -24,7 +24,9 @@ package struct DirectSocketWriter {
         // Once the channel has closed its socket, the descriptor may belong to another file.
         guard channel.isActive else { return 0 }
         if channelMayHaveQueuedBytes, (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) != 0 { return 0 }
-        let count = bytes.withUnsafeReadableBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_DONTWAIT | MSG_NOSIGNAL)) }
+        let count = bytes.withUnsafeReadableBytes {
+            Glibc.send(socketDescriptor, $0.baseAddress, $0.count, Int32(MSG_DONTWAIT | MSG_NOSIGNAL))
+        }
         channelMayHaveQueuedBytes = count < bytes.readableBytes
         return max(count, 0)
     }

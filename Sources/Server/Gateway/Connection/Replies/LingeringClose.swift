@@ -8,16 +8,16 @@ final class LingeringClose {
     private static let inputIdleTimeout = TimeAmount.milliseconds(100)
 
     private let channel: any Channel
-    private let descriptor: Int32
+    private let socketDescriptor: Int32
     private let deadline: NIODeadline
     var lastInputAt: NIODeadline
 
     /// Returns nil if the channel has no socket.
     init?(_ channel: any Channel, lastInputAt: NIODeadline, timeout: TimeAmount) {
-        let descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }
-        guard let descriptor else { return nil }
+        let socketDescriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }
+        guard let socketDescriptor else { return nil }
         self.channel = channel
-        self.descriptor = descriptor
+        self.socketDescriptor = socketDescriptor
         self.lastInputAt = lastInputAt
         deadline = channel.eventLoop.now + timeout
     }
@@ -39,6 +39,6 @@ final class LingeringClose {
     /// The bytes in the socket's send buffer that the client's machine has not acknowledged.
     private var unacknowledgedBytes: Int32 {
         var count: Int32 = 0
-        return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? count : 0
+        return ioctl(socketDescriptor, UInt(TIOCOUTQ), &count) == 0 ? count : 0
     }
 }

@@ -15,10 +15,10 @@ final class ReplyWriter {
         case betweenRequests
         case dispatchingRequest(isSilent: Bool)
         /// The request has to wait for earlier commands. It keeps its decision for when it is dispatched again.
-        case requestDeferred(isSilent: Bool)
+        case requestWaiting(isSilent: Bool)
     }
 
-    var pendingReplies = ReplyRing()
+    var pendingReplies = PendingReplyRing()
     /// The client that gets these replies. Nil until the gateway has admitted the connection.
     var client: ClientState?
     private(set) var output: ClientOutputBuffer
@@ -30,8 +30,8 @@ final class ReplyWriter {
     private(set) var requestsHeldUntilReplySequence: Int?
 
     private let gateway: Gateway
-    private var admissionLoad = AdmissionControl.ConnectionLoad()
-    private var replySuppression: ReplySuppressionState = .betweenRequests
+    private var admissionControlLoad = AdmissionControl.ConnectionLoad()
+    private var replySuppressionState: ReplySuppressionState = .betweenRequests
     private var isHoldingBackPushes: Bool = false
     private var heldPushes = ByteBuffer()
 
@@ -44,20 +44,20 @@ final class ReplyWriter {
     var unsentBytes: Int { output.bytesInMemory + pendingReplies.storedAnswerBytes + heldPushes.readableBytes }
 
     /// Whether admission control lets the connection begin another command.
-    var passesAdmissionControl: Bool { gateway.admission.admitsNextCommand(admissionLoad) }
+    var passesAdmissionControl: Bool { gateway.admissionControl.admitsNextCommand(admissionControlLoad) }
 
-    private var isReplySuppressed: Bool { if case .dispatchingRequest(let isSilent) = replySuppression { isSilent } else { false } }
+    private var isReplySuppressed: Bool { if case .dispatchingRequest(let isSilent) = replySuppressionState { isSilent } else { false } }
 
     // MARK: - Suppressing replies for `CLIENT REPLY`
 
     func decideReplySuppression(of client: ClientState) {
         let isSilent: Bool =
-            if case .requestDeferred(let isSilent) = replySuppression { isSilent } else { client.takeShouldSuppressReply() }
-        replySuppression = .dispatchingRequest(isSilent: isSilent)
+            if case .requestWaiting(let isSilent) = replySuppressionState { isSilent } else { client.takeShouldSuppressReply() }
+        replySuppressionState = .dispatchingRequest(isSilent: isSilent)
     }
 
     func requestDispatchEnded(wasDeferred isDeferred: Bool) {
-        replySuppression = isDeferred ? .requestDeferred(isSilent: isReplySuppressed) : .betweenRequests
+        replySuppressionState = isDeferred ? .requestWaiting(isSilent: isReplySuppressed) : .betweenRequests
     }
 
     // MARK: - Replies that arrive asynchronously
@@ -65,52 +65,52 @@ final class ReplyWriter {
     /// Reserves the next position in the order of replies for a command, and returns its sequence number. From now on, the command counts
     /// for admission control.
     func reserveReplySlot(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
-        if command.admissionWorkUnits > 0 { gateway.admission.commandBegan(command.admissionWorkUnits, &admissionLoad) }
+        if command.admissionWorkUnits > 0 { gateway.admissionControl.addCommandLoad(command.admissionWorkUnits, &admissionControlLoad) }
         return pendingReplies.append(
-            ReplyRing.Slot(
+            PendingReplyRing.Slot(
                 replyForm: form, protocolVersion: version, answer: .notYetReceived, isSuppressed: isReplySuppressed, command: command))
     }
 
     /// Reserves the next position in the order of replies for a reply that the gateway makes itself, and returns its sequence number.
     func reserveReplySlot(_ version: ProtocolVersion) -> Int {
         pendingReplies.append(
-            ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .notYetReceived, isSuppressed: isReplySuppressed))
+            PendingReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .notYetReceived, isSuppressed: isReplySuppressed))
     }
 
-    func holdRequests(until sequence: Int) { requestsHeldUntilReplySequence = sequence }
-    func holdPushes(until sequence: Int) { pushesHeldUntilReplySequence = sequence }
+    func holdBackRequests(until sequence: Int) { requestsHeldUntilReplySequence = sequence }
+    func holdBackPushes(until sequence: Int) { pushesHeldUntilReplySequence = sequence }
 
-    func commandRouted(_ sequence: Int, to shard: Int?) {
+    func recordCommandShard(_ sequence: Int, to shard: Int?) {
         if let work = pendingReplies.recordShardAndGetWorkUnits(shard: shard, of: sequence) {
-            gateway.admission.commandRouted(work, to: shard, &admissionLoad)
+            gateway.admissionControl.recordCommandShard(work, to: shard, &admissionControlLoad)
         }
     }
 
     /// Supplies the answer for a reserved position, and writes all replies that no longer wait for an earlier one.
-    func fillReplySlot(_ sequence: Int, _ answer: ReplyRing.Answer) {
+    func fillReplySlot(_ sequence: Int, _ answer: PendingReplyRing.Answer) {
         if case .fromCommandService(.failed(let failure)) = answer { gateway.latencyRecorder.recordFailure(failure) }
         if sequence == requestsHeldUntilReplySequence { requestsHeldUntilReplySequence = nil }
         // Fast path: most answers arrive in order, and can be written immediately instead of being stored in their slot.
         if let slot = pendingReplies.popIfOldestAndUnanswered(sequence) {
-            recordCompletion(of: slot.command)
+            recordCommandCompletion(of: slot.command)
             write(answer, for: slot)
         } else {
-            recordCompletion(of: pendingReplies.storeAnswer(sequence, with: answer))
+            recordCommandCompletion(of: pendingReplies.storeAnswer(sequence, with: answer))
         }
         while let slot = pendingReplies.popOldestIfAnswered() { write(slot.answer, for: slot) }
         if sequence == pushesHeldUntilReplySequence {
             pushesHeldUntilReplySequence = nil
-            if !isHoldingBackPushes { releasePushes() }
+            if !isHoldingBackPushes { releaseHeldPushes() }
         }
     }
 
-    private func recordCompletion(of command: CommandInFlight?) {
+    private func recordCommandCompletion(of command: CommandInFlight?) {
         guard let command else { return }
-        gateway.admission.commandEnded(command, &admissionLoad)
+        gateway.admissionControl.removeCommandLoad(command, &admissionControlLoad)
         gateway.latencyRecorder.recordCompletedCommand(command, client, mayReuseClockReading: gateway.scheduler.hasReadyConnections)
     }
 
-    private func write(_ answer: ReplyRing.Answer, for slot: ReplyRing.Slot) {
+    private func write(_ answer: PendingReplyRing.Answer, for slot: PendingReplyRing.Slot) {
         defer { if let tracked = slot.trackingState, let client { writeInvalidations(after: tracked, client) } }
         guard !slot.isSuppressed else { return }
         let start = output.currentChunk.readableBytes
@@ -144,7 +144,7 @@ final class ReplyWriter {
             output.currentChunk.write(reply, as: version)
             output.startNewChunkIfFull()
         } else {
-            _ = pendingReplies.append(ReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .fromGateway(reply)))
+            _ = pendingReplies.append(PendingReplyRing.Slot(replyForm: .value, protocolVersion: version, answer: .fromGateway(reply)))
         }
     }
 
@@ -165,11 +165,11 @@ final class ReplyWriter {
         }
     }
 
-    /// Holds Pub/Sub messages back until `releasePushes`, so that a client gets the reply to its `PUBLISH` before its own copy of the
+    /// Holds Pub/Sub messages back until `releaseHeldPushes`, so that a client gets the reply to its `PUBLISH` before its own copy of the
     /// message. Returns true if they were being held back already. The caller must then leave the release to whoever began to hold them.
     func holdPushesAndGetWasHolding() -> Bool { exchange(&isHoldingBackPushes, with: true) }
 
-    func releasePushes() {
+    func releaseHeldPushes() {
         isHoldingBackPushes = false
         if heldPushes.readableBytes > 0 { push(exchange(&heldPushes, with: ByteBuffer())) }
     }
@@ -179,7 +179,7 @@ final class ReplyWriter {
     /// Tells admission control that all unanswered commands have ended, because the connection is closing. Some of them were never sent,
     /// and so would never end by being answered. It must be called only once, or their load would be subtracted twice.
     func releaseAdmissionControlLoad() {
-        for command in pendingReplies.unansweredCommands { gateway.admission.commandEnded(command, &admissionLoad) }
+        for command in pendingReplies.unansweredCommands { gateway.admissionControl.removeCommandLoad(command, &admissionControlLoad) }
     }
 
     func discardOutput() { output = ClientOutputBuffer(chunkBytesMax: 0) }

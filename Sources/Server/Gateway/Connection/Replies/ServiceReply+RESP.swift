@@ -6,11 +6,11 @@ import DecreeReplica
 import NIOCore
 
 extension ByteBuffer {
-    mutating func write(_ answer: ReplyRing.Answer, in form: ReplyForm, as version: ProtocolVersion) {
+    mutating func write(_ answer: PendingReplyRing.Answer, in form: ReplyForm, as version: ProtocolVersion) {
         switch answer {
         case .fromCommandService(let reply): write(reply, in: form, as: version)
         case .fromGateway(let reply): write(reply, as: version)
-        case .encoded(let bytes): if readableBytes == 0 { self = bytes } else { writeImmutableBuffer(bytes) }
+        case .encodedRESP(let bytes): if readableBytes == 0 { self = bytes } else { writeImmutableBuffer(bytes) }
         case .transaction(let outcomes, let replies): write(replies, outcomes, as: version)
         case .notYetReceived: invariant(false, "a reply that is taken from the ring is there")
         }

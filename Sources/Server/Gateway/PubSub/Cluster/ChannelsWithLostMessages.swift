@@ -25,7 +25,7 @@ struct ChannelsWithLostMessages {
         if position >= lastDroppedBatchNumber { self = ChannelsWithLostMessages() }
     }
 
-    func losses(at now: NIODeadline) -> [PubSubPacket.ChannelMessageLoss] {
+    func messageLosses(at now: NIODeadline) -> [PubSubPacket.ChannelMessageLoss] {
         lastDroppedBatchByChannel.map {
             PubSubPacket.ChannelMessageLoss(
                 channel: $0.key, lastDroppedBatchNumber: $0.value.number,

@@ -27,20 +27,21 @@ package final class PubSubExchange {
 
     private final class Peer {
         let id: NodeID
-        var outbound: OutboundBatches
-        var inbound = InboundBatches()
-        var route = PeerRoute()
+        var outboundBatches: OutboundPubSubBatches
+        var inboundBatches = InboundPubSubBatches()
+        var route = PubSubPeerRoute()
 
         init(_ id: NodeID, _ limits: PubSubLimits) {
             self.id = id
-            outbound = OutboundBatches(limits)
+            outboundBatches = OutboundPubSubBatches(limits)
         }
 
-        var hasHadPubSubTraffic: Bool { outbound.lastQueuedBatchNumber > 0 || inbound.peerProcessID != nil }
+        var hasHadPubSubTraffic: Bool { outboundBatches.lastQueuedBatchNumber > 0 || inboundBatches.peerProcessID != nil }
         /// Whether to ask the peer for an acknowledgement at the next timer tick. That is unnecessary if it is directly connected and
         /// neither side lacks anything, because the transport would report a disconnection or restart.
         var needsDeliveryProbes: Bool {
-            hasHadPubSubTraffic && (!outbound.areAllAcknowledged || inbound.needsAllSubscriberCounts || !route.isDirectlyConnected)
+            hasHadPubSubTraffic
+                && (!outboundBatches.areAllAcknowledged || inboundBatches.needsAllSubscriberCounts || !route.isDirectlyConnected)
         }
     }
 
@@ -65,14 +66,14 @@ package final class PubSubExchange {
     // MARK: Tracking the peers and their connections
 
     package func setPeers(nodes: [NodeID]) {
-        for peer in peers where !nodes.contains(peer.id) { adjustRemoteSubscriberCounts(peer.inbound.discardPeerSubscriberCounts()) }
+        for peer in peers where !nodes.contains(peer.id) { adjustRemoteSubscriberCounts(peer.inboundBatches.discardPeerSubscriberCounts()) }
         peers.removeAll { !nodes.contains($0.id) }
         for id in nodes where id != ownNodeID && !peers.contains(where: { $0.id == id }) {
             let peer = Peer(id, limits)
             peers.append(peer)
             if directlyConnectedNodes.contains(id) { peer.route.directConnectionChanged(to: true) }
             let counts = localSubscriberCounts
-            if !counts.isEmpty { peer.outbound.append(allSubscriberCounts: counts, at: now) }
+            if !counts.isEmpty { peer.outboundBatches.append(allSubscriberCounts: counts, at: now) }
             sendBatches(to: peer)
         }
     }
@@ -90,7 +91,7 @@ package final class PubSubExchange {
 
     private func restartDeliveryProbes(_ peer: Peer) {
         guard peer.hasHadPubSubTraffic else { return }
-        peer.outbound.invalidateEarlierProbes()
+        peer.outboundBatches.invalidateEarlierProbes()
         sendDeliveryProbe(peer)
         scheduleProbeTimer()
     }
@@ -98,7 +99,7 @@ package final class PubSubExchange {
     private func scheduleProbeTimer() {
         guard !isProbeTimerScheduled else { return }
         isProbeTimerScheduled = true
-        gateway.eventLoop.assumeIsolated().scheduleTask(in: PeerRoute.tickInterval) { [weak self] in self?.handleProbeTimer() }
+        gateway.eventLoop.assumeIsolated().scheduleTask(in: PubSubPeerRoute.tickInterval) { [weak self] in self?.handleProbeTimer() }
     }
 
     private func handleProbeTimer() {
@@ -106,8 +107,8 @@ package final class PubSubExchange {
         for peer in peers where peer.needsDeliveryProbes {
             peer.route.countTimerTick()
             if !peer.route.isReachable {
-                adjustRemoteSubscriberCounts(peer.inbound.discardPeerSubscriberCounts())
-                peer.outbound.dropExpiredBatches(at: now)
+                adjustRemoteSubscriberCounts(peer.inboundBatches.discardPeerSubscriberCounts())
+                peer.outboundBatches.dropExpiredBatches(at: now)
             }
             if peer.route.shouldProbeAtThisTick { sendDeliveryProbe(peer) }
             scheduleProbeTimer()
@@ -136,9 +137,9 @@ package final class PubSubExchange {
         let counts = gateway.shared.clients.withLock { $0.subscriptions.takeChangedSubscriberCounts() }
         guard !peers.isEmpty, !counts.isEmpty || !pendingPublications.isEmpty else { return pendingPublications.removeAll() }
         for batch in PubSubBatch.makeBatches(subscriberCounts: counts, publications: exchange(&pendingPublications, with: [])) {
-            let entry = OutboundBatches.EncodedBatch(batch, at: now)
+            let entry = OutboundPubSubBatches.EncodedBatch(batch, at: now)
             for peer in peers {
-                peer.outbound.append(entry)
+                peer.outboundBatches.append(entry)
                 sendBatches(to: peer)
             }
         }
@@ -146,15 +147,15 @@ package final class PubSubExchange {
 
     private func sendBatches(to peer: Peer) {
         let now = self.now
-        while peer.route.isReachable, let body = peer.outbound.takeNextToSend(at: now) {
+        while peer.route.isReachable, let body = peer.outboundBatches.takeNextToSend(at: now) {
             send(body, to: peer, through: peer.route.relayNode)
-            if peer.outbound.shouldRequestAcknowledgement { sendDeliveryProbe(peer) }
+            if peer.outboundBatches.shouldRequestAcknowledgement { sendDeliveryProbe(peer) }
         }
         if peer.needsDeliveryProbes { scheduleProbeTimer() }
     }
 
     private func sendDeliveryProbe(_ peer: Peer) {
-        let body: PubSubPacket.Body = .deliveryProbe(peer.outbound.makeDeliveryProbe(), peer.inbound.acknowledgement)
+        let body: PubSubPacket.Body = .deliveryProbe(peer.outboundBatches.makeDeliveryProbe(), peer.inboundBatches.acknowledgement)
         for relay in peer.route.advanceToNextProbeRoutes(among: directlyConnectedNodes) { send(body, to: peer, through: relay) }
     }
 
@@ -178,43 +179,44 @@ package final class PubSubExchange {
         }
         guard packet.relayNode == nil || peers.contains(where: { $0.id == packet.relayNode }) else { return }
         peer.route.recordPacketReceived()
-        if packet.originProcessID != peer.inbound.peerProcessID {
-            adjustRemoteSubscriberCounts(peer.inbound.switchToPeerProcess(packet.originProcessID))
+        if packet.originProcessID != peer.inboundBatches.peerProcessID {
+            adjustRemoteSubscriberCounts(peer.inboundBatches.switchToPeerProcess(packet.originProcessID))
             restartDeliveryProbes(peer)
         }
         switch packet.body {
         case .batch(let number, let ageMilliseconds, let bytes):
             // Ignore a batch that is out of order, or that arrives while the event loops are overloaded. It stays unacknowledged, so the
             // peer will resend it.
-            guard peer.inbound.isNextBatch(number), gateway.hasCapacityForPeerMessages, let batch = try? PubSubBatch(bytes: bytes) else {
+            guard peer.inboundBatches.isNextBatch(number), gateway.hasCapacityForPeerMessages, let batch = try? PubSubBatch(bytes: bytes)
+            else {
                 break
             }
-            adjustRemoteSubscriberCounts(peer.inbound.acceptNextBatch(batch))
+            adjustRemoteSubscriberCounts(peer.inboundBatches.acceptNextBatch(batch))
             let publishedAt = ageMilliseconds == 0 ? nil : instant(millisecondsAgo: ageMilliseconds)
             gateway.withClientDirectory { for publication in batch.publications { _ = $0.publish(publication, at: publishedAt) } }
         case .droppedBatches(let gap):
-            let losses: [(Topic?, NIODeadline)] = peer.inbound.skipDroppedBatches(gap).map {
+            let messageLosses: [(Topic?, NIODeadline)] = peer.inboundBatches.skipDroppedBatches(gap).map {
                 ($0.channel, instant(millisecondsAgo: $0.droppedBatchAgeMilliseconds))
             }
-            gateway.withClientDirectory { $0.disconnectSubscribers(afterLostMessages: losses) }
+            gateway.withClientDirectory { $0.disconnectSubscribers(afterLostMessages: messageLosses) }
             sendDeliveryProbe(peer)
         case .deliveryProbe(let probe, let receipt):
-            send(.deliveryProbeAnswer(probe, peer.inbound.acknowledgement), to: peer, through: packet.relayNode)
+            send(.deliveryProbeAnswer(probe, peer.inboundBatches.acknowledgement), to: peer, through: packet.relayNode)
             if receipt.batchSenderProcessID == ownProcessID { handleAcknowledgement(receipt, from: peer) }
         case .deliveryProbeAnswer(let probe, let receipt):
             guard receipt.batchSenderProcessID == ownProcessID else { break }
             handleAcknowledgement(receipt, from: peer)
             if peer.route.acceptProbeAnswer(through: packet.relayNode) {
-                peer.outbound.handleDeliveryProbeAnswer(probe, lastReceivedBatch: receipt.lastReceivedBatchNumber)
+                peer.outboundBatches.handleDeliveryProbeAnswer(probe, lastReceivedBatch: receipt.lastReceivedBatchNumber)
             }
         }
         sendBatches(to: peer)
     }
 
     private func handleAcknowledgement(_ receipt: PubSubPacket.BatchAcknowledgement, from peer: Peer) {
-        peer.outbound.remove(throughBatchNumber: receipt.lastReceivedBatchNumber)
-        if peer.outbound.shouldSendAllSubscriberCounts(after: receipt) {
-            peer.outbound.append(allSubscriberCounts: localSubscriberCounts, at: now)
+        peer.outboundBatches.remove(throughBatchNumber: receipt.lastReceivedBatchNumber)
+        if peer.outboundBatches.shouldSendAllSubscriberCounts(after: receipt) {
+            peer.outboundBatches.append(allSubscriberCounts: localSubscriberCounts, at: now)
         }
     }
 
