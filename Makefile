@@ -21,7 +21,7 @@ MINUTES ?= 10
 DAMAGES ?= 10
 # For `make test-sqlite`.
 SQLITES ?=
-SQLITE_TESTS = \.(FileLayer|WriteOrder|PageSum|WALIndex|MixedFiles|Recovery|Ledger|View)Tests/|theREADMEPrints
+SQLITE_TESTS = \.(FileLayer|WriteOrder|PageSum|LogIndex|MixedFiles|Recovery|Ledger|View)Tests/|theREADMEPrints
 # For `make explore`.
 SCENARIOS ?= --all
 # For `make test` and `make mutants`.

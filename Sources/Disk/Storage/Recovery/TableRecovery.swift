@@ -114,7 +114,7 @@ struct TableRecovery: Sendable {
     private func snapshotSlotToBridgeLogGap(_ ledger: borrowing LedgerFile, above slot: Slot) throws(StorageError) -> Slot {
         let damage = try ledger.newestDamagedChosenSlot(above: slot)
         let least = max(damage ?? .none, ledger.acceptor.compactedUpTo)
-        let gap = slot < ledger.acceptor.compactedUpTo ? "has compacted slot" : "has no sound row at slot"
+        let gap = slot < ledger.acceptor.compactedUpTo ? "has compacted slot" : "has no intact row at slot"
         builder.handlers.onOperatorNotice("\(ledger.path) \(gap) \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
         return least
     }

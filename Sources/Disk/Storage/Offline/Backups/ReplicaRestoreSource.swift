@@ -18,7 +18,7 @@ package struct ReplicaRestoreSource {
         // Damage in a slot that is not known to be chosen is fatal, since an accepted entry may be lost. The scan above covers the whole
         // log, because such a damaged row may be misplaced at the row id of a chosen slot.
         if let slot = damage.damagedUndecidedSlots.first?.lowerBound {
-            throw .damaged(replica.ledgerPath, "it has no sound row at slot \(slot)")
+            throw .damaged(replica.ledgerPath, "it has no intact row at slot \(slot)")
         }
         self.replica = replica
         logIntactAfterSlot = damage.damagedChosenSlots.last?.upperBound ?? replica.compactedUpTo
@@ -31,7 +31,7 @@ package struct ReplicaRestoreSource {
             if (try? VerifiedSnapshotMetadata(path: path, vfs: nil))?.tableState.appliedUpTo == slot { return path }
         }
         let table = try replica.table()
-        guard table.appliedUpTo >= start else { throw .damaged(replica.ledgerPath, "it has no sound row at slot \(start)") }
+        guard table.appliedUpTo >= start else { throw .damaged(replica.ledgerPath, "it has no intact row at slot \(start)") }
         try table.verifyAllRows()
         return table.path
     }
