@@ -42,9 +42,6 @@ package struct Database: Hashable, Sendable {
         return false
     }
 
-    /// Whether a stored key is an escaped key of database 0.
-    package static func isEscaped(_ key: [UInt8]) -> Bool { key.last == 0 && hasDatabaseSuffix(key) }
-
     package init(of key: [UInt8]) { self.init(number: Self.numberInSuffix(of: key, end: key.count) ?? 0) }
 
     /// Converts a client's key to its stored form.

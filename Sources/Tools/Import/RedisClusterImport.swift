@@ -131,7 +131,7 @@ struct RedisClusterImport {
         if isEnding { own.isWithoutSource = true }
         let path = "\(folder.path)/\(Self.subfolderPrefix)\(record.primaries[member.index].slots.first?.lowerBound ?? 0)"
         Thread.detachNewThread { [own, access = target.access, waitSeconds = target.waitSeconds] in
-            StandardOutput.$subfolderPrefix.withValue("\(server.address): ") {
+            StandardOutput.$prefix.withValue("\(server.address): ") {
                 member.end(
                     Result {
                         try ClusterImport(from: .server(server), into: access, folder: path, waitSeconds: waitSeconds, own).run(as: member)

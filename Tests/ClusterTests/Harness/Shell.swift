@@ -14,7 +14,7 @@ final class Shell {
         try process.run()
     }
 
-    var identifier: pid_t { process.processIdentifier }
+    var processID: pid_t { process.processIdentifier }
 
     /// Runs statements that return one row, and returns it as the shell prints it.
     func row(_ statements: String) throws -> String {

@@ -178,7 +178,7 @@ struct RandomMembers: ReadOperation {
         guard let collection = try rows.collection(of: key, kind) else { return returnsSingleValue ? .value(nil) : .values([]) }
         let due = try rows.expiredFields(of: collection)
         var draw = MemberSampler(collection, without: due, seed: seed, withValues: withValues)
-        if returnsSingleValue { return .value(try draw.next(from: rows).map { MemberSubkey.member($0.subkey) }) }
+        if returnsSingleValue { return .value(try draw.drawOne(from: rows).map { MemberSubkey.member($0.subkey) }) }
         let wanted = Int(clamping: count.magnitude)
         let all: [Element]? =
             try count < collection.count ? nil : rows.membersIfSmall(of: collection, in: context)?.filter { !due.contains($0.subkey) }

@@ -111,7 +111,7 @@ struct SetPop: WriteOperation {
         guard hasSameEffectInSteps, !returnsSingleValue, context.rules >= .level7 else {
             var draw = MemberSampler(set, seed: seed, withValues: true)
             return returnsSingleValue
-                ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.drawDistinct(Int(clamping: count), from: rows, in: context)
+                ? try draw.drawOne(from: rows).map { [$0] } ?? [] : try draw.drawDistinct(Int(clamping: count), from: rows, in: context)
         }
         var budget = context.budget
         var drawn: [Element] = []

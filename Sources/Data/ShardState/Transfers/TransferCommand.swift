@@ -96,8 +96,6 @@ package enum TransferredRow: Hashable, Sendable {
         case .removed(let key): key.count + 4
         }
     }
-
-    fileprivate var hasOrder: Bool { if case .collection(_, let collection, _, _, _) = self { collection.order != nil } else { false } }
 }
 
 /// The byte form: a tag u8, then the operands in order. Shards are u32. Attempts, ids, times and slots are u64. Key bounds are as in

@@ -264,7 +264,9 @@ extension ClusterStatus {
 
     /// Whether the shard lost a chosen slot. That happens only if its nodes run from older copies of their directories.
     fileprivate func hasLost(slot: UInt64, of shard: String) -> Bool {
-        guard let leader = leader(of: shard), let own = replica(of: shard, on: leader), own.voters.allSatisfy(answers) else { return false }
+        guard let leader = leader(of: shard), let own = replica(of: shard, on: leader), own.voters.allSatisfy(hasAnswered) else {
+            return false
+        }
         return replicas(of: shard).allSatisfy { max($0.replica.lastSlot, $0.replica.chosenUpTo) < slot }
     }
 

@@ -37,7 +37,7 @@ package final class Cluster {
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         device = BlockDevice(holding: directory)
         if mayLosePower || syncDelay != nil {
-            disk = try DiskSupervisor(delay: syncDelay, directories: mayLosePower ? nodes.map(data) : [])
+            disk = try DiskSupervisor(delay: syncDelay, directories: mayLosePower ? nodes.map(dataDirectory) : [])
         }
         try driver.prepare(directory)
     }
