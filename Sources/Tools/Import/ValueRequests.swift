@@ -46,7 +46,8 @@ struct ValueRequests {
             try commands("HSET", fields.flatMap { [$0.name, $0.value] }, groupCount: 2)
             for field in fields {
                 guard let time = field.expiresAt, time > 0 else { continue }
-                try command("HPEXPIREAT", [times.expiryArgument(time, isForField: true), Bytes(word: "FIELDS"), Bytes(word: 1), field.name])
+                let expiry = times.expiryArgument(time, isForField: true)
+                try command("HPEXPIREAT", [expiry, Bytes(word: "FIELDS"), Bytes(word: 1), field.name])
             }
         case .entries(let entries): for entry in entries { try command("XADD", [entry.id.text] + entry.fields) }
         case .streamEnd(let end):
