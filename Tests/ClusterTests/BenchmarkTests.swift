@@ -132,9 +132,7 @@ extension ClusterTests {
 
     /// Takes five minutes, and needs root. `BenchTests` can't check that the parts still name their figures as the docs expect. With a
     /// tenth of a core, an unoptimized node times out on every pipeline of the part `machines`.
-    @Test(
-        .timeLimit(.minutes(10)), .enabled(if: Soak.isRunning, "long, see make soak"),
-        .enabled(if: DecreeExecutable.isOptimized, "needs the optimized program: see make test-long"))
+    @Test(.timeLimit(.minutes(10)), .enabled(if: DecreeExecutable.isOptimized, "needs the optimized program: see make test-long"))
     func overviewFillsEveryTableAndChartInDocs() throws {
         let root: String = try emptyDocs()
         defer { try? FileManager.default.removeItem(atPath: root) }

@@ -28,7 +28,7 @@ struct SeedTests {
         #expect(statistics.faults["refused for a stale map", default: 0] > 0)
     }
 
-    @Test(.enabled(if: Soak.isRunning, "long, see make soak")) func invariantsHoldForTestSeeds() {
+    @Test func invariantsHoldForTestSeeds() {
         for (seed, profile) in zip(TestSeeds.first..., Profile.allCases) { expectKept(SimulationOptions(seed: seed, profile: profile)) }
     }
 
