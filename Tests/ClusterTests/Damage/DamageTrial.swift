@@ -59,13 +59,17 @@ struct DamageTrial {
         return (ending == .exited(0), output)
     }
 
-    private func expectCause(in output: String) {
+    private func namesCause(_ output: String) -> Bool {
         let shard = damage.path.prefix { $0 != "/" }
-        cluster.expect(output.contains(isBackup ? target : "\(target)/\(shard)") || output.contains(" of \(shard)"), "no cause: \(output)")
+        return output.contains(isBackup ? target : "\(target)/\(shard)") || output.contains(" of \(shard)")
     }
 
+    private func expectCause(in output: String) { cluster.expect(namesCause(output), "no cause: \(output)") }
+
     private func expectRows(_ answer: (isDone: Bool, output: String), mayBeOlder: Bool, from source: String = "sql") {
-        guard answer.isDone else { return expectCause(in: answer.output) }
+        // A killed follower may not have recorded that its last write was chosen. `sql` then fails, but must still print all rows.
+        let isOnlyUnconfirmed = folder == "killed" && answer.output.contains("may not have chosen") && !namesCause(answer.output)
+        guard answer.isDone || isOnlyUnconfirmed else { return expectCause(in: answer.output) }
         let rows = answer.output.split(separator: "\n").filter { $0.contains("|") }.map { $0 + "\n" }.joined()
         cluster.expect(rows == Specimen.rows || mayBeOlder, "\(source) has other rows: \(answer.output.replacing(/v{9,}/, with: "v…"))")
     }
