@@ -38,7 +38,7 @@ extension ClusterTests {
     struct Undoing {
         @Test(.timeLimit(.minutes(30)), .enabled(if: Program.path(of: "cc") != nil, "no C compiler"))
         func randomUndosAgreeWithAModel() async throws {
-            let roundCount = Soak.isRunning ? 200 : 40
+            let roundCount = 200
             try await withCluster(try Cluster(shards: "  low: { keys: '*', leader: dc2 }")) { cluster in
                 try cluster.start(cluster.nodes[0])
                 try cluster.start(cluster.nodes[1], with: try cluster.clockAhead(milliseconds: 400) + cluster.command(cluster.nodes[1]))
