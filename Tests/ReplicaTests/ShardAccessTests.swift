@@ -123,6 +123,9 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(replies == [.outcome(.integer(6))])
         node.run(for: .milliseconds(5_000))
         #expect(replies.dropFirst().allSatisfy { $0 == .failed(.heldBelowFloor) } && replies.count == 3)
+        withKnownIssue("Upgraded nodes can't write to a group with a member that skipped 0.7.0") {
+            #expect(!replies.contains(.failed(.heldBelowFloor)))
+        }
     }
 
     /// A leader of the last release could not decode the command.
