@@ -16,7 +16,7 @@ extension ClusterTests {
             }
             try cluster.apply(shards: Cluster.usualShards.replacing("leader: dc1", with: "leader: dc1, reads: everywhere"))
             cluster.expectHolders(2, 0)
-            cluster.expect(try setting() == "lease", "CONFIG GET shows the setting of a shard")
+            cluster.expect(try setting() == "quorum", "CONFIG GET shows the setting of a shard")
             shows("follower, read lease") { try? cluster.succeed("status", "--endpoint", "\(far.client)") }
             shows("follower, read lease") { HTTPClient.get("/cluster.json", from: far.http)?.body }
             shows("decree_shard_read_lease{shard=\"shard1\"} 1") { HTTPClient.get("/metrics", from: far.http)?.body }
@@ -25,10 +25,10 @@ extension ClusterTests {
             try cluster.apply(shards: Cluster.usualShards, settings: "reads: everywhere\n")
             cluster.expectHolders(2, 2)
             cluster.expect(try setting() == "everywhere", "CONFIG GET does not follow")
-            try cluster.apply(shards: Cluster.usualShards, settings: "reads: quorum\n")
+            try cluster.apply(shards: Cluster.usualShards, settings: "reads: lease\n")
             cluster.expectHolders(0, 0)
             try cluster.apply(shards: Cluster.usualShards)
-            cluster.expect(try setting() == "lease", "CONFIG GET does not follow back")
+            cluster.expect(try setting() == "quorum", "CONFIG GET does not follow back")
 
             let isForwarded = Deadline(60).wait {
                 cluster.insist("GET", "a", at: 2)

@@ -20,6 +20,10 @@ struct ScenarioTests {
         invariantsHoldInEveryReachableState(scenario: try #require(Scenario.named(name)))
     }
 
+    @Test func roundsKeepAllInvariants() throws {
+        invariantsHoldInEveryReachableState(scenario: try #require(Scenario.named("rounds-restart")))
+    }
+
     @Test func explorationIsIncompleteIfGoalStateIsNeverReached() {
         guard case .notComplete(let reason) = Exploration(.noHolders).run(statesMax: 1 << 20, progress: { _ in }) else {
             Issue.record("the missing read leases are not noticed")
@@ -51,7 +55,7 @@ struct ScenarioTests {
         }
         #expect(example.property.hasPrefix("a read sees the table at slot 1, and slot 2"))
         #expect(example.lines.contains { $0.contains("time passes") })
-        #expect(example.eventCount == 10)
+        #expect(example.eventCount == 9)
     }
 
     @Test func scenarioNamesAreUniqueAndCanBeLookedUp() {

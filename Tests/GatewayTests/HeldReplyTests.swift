@@ -1,167 +1,124 @@
+import DecreeCommands
 import DecreeGateway
+import DecreeReplica
 import NIOCore
 import NIOEmbedded
 import Testing
 
-/// Clients that read their replies late or never.
+/// Inline reads without a lease, whose replies wait for a round.
 @Suite struct HeldReplyTests {
-    private static let value = String(repeating: "v", count: 2000)
-    private static let reply = "$2000\r\n\(value)\r\n"
+    private let client: TestClient
+    private let first = ReadConfirmation()
+    private let second = ReadConfirmation()
 
-    /// Up to 100 replies of 2,000 bytes are held before requests wait. Up to 200,000 bytes of requests wait before the gateway stops
-    /// reading.
-    private static var limits: GatewayLimits {
+    init() throws {
+        client = try TestClient()
+        _ = (try client.ask("SET", "a", "1"), try client.ask("HSET", "h", "f", "v"))
+        client.service.round = first
+    }
+
+    private var sentCount: Int { client.service.requests.count - 2 }
+
+    private func ask(_ lines: String) throws -> String {
+        try client.send(lines.split(separator: ";").map { $0 + "\r\n" }.joined())
+        return try client.received().replacing("\r\n", with: " ")
+    }
+
+    private func settle(_ round: ReadConfirmation, isConfirmed: Bool) throws -> String {
+        round.settle(isConfirmed: isConfirmed)
+        return try client.received().replacing("\r\n", with: " ")
+    }
+
+    private func writeElsewhere(_ value: String) throws { _ = try TestClient(beside: client).ask("SET", "a", value) }
+
+    @Test func valuesNullsAndErrorsLeaveOnlyAfterTheirOwnRound() throws {
+        #expect(try ask("GET a;GET b;HGET h f") == "")
+        client.service.round = second
+        #expect(try ask("LLEN a") == "")
+        #expect(try settle(first, isConfirmed: true) == "$1 1 $-1 $1 v ")
+        #expect(try settle(second, isConfirmed: true).hasPrefix("-WRONGTYPE"))
+        #expect(sentCount == 0)
+    }
+
+    @Test func replyUnderALeaseDoesNotOvertakeAHeldOne() throws {
+        _ = try ask("GET a")
+        (client.service.round, client.service.hasLease) = (nil, true)
+        #expect(try ask("HGET h f") == "")
+        #expect(try settle(first, isConfirmed: true) == "$1 1 $1 v ")
+    }
+
+    @Test func failedRoundRepeatsItsReadsAndAllLaterOnesInOrder() throws {
+        _ = try ask("GET a;HGET h f")
+        client.service.round = second
+        _ = try ask("GET a")
+        try writeElsewhere("2")
+        client.service.answersAtOnce = false
+        #expect(try settle(second, isConfirmed: true) + settle(first, isConfirmed: false) == "")
+        client.service.answerAllBackwards()
+        #expect(try ask("") == "$1 2 $1 v $1 2 ")
+        client.service.answersAtOnce = true
+        #expect(try client.ask("INFO", "commandstats").contains("cmdstat_get:calls=2,"))
+    }
+
+    @Test(arguments: [true, false]) func writeWaitsForTheReadsBeforeIt(isConfirmed: Bool) throws {
+        #expect(try ask("GET a;SET a 2") == "" && sentCount == 0)
+        #expect(try settle(first, isConfirmed: isConfirmed) == "$1 1 +OK ")
+    }
+
+    @Test func otherRequestsDoNotWaitForTheRound() throws {
+        client.service.answersAtOnce = false
+        _ = try ask("GET b;SELECT 1;GET a;HELLO 3;GET b")
+        #expect(client.service.waitingCount == 3)
+        client.service.answerAllBackwards()
+        let replies = try ask("")
+        #expect(replies.hasPrefix("$-1 +OK $-1 %") && replies.hasSuffix(" _ "))
+    }
+
+    @Test(arguments: [true, false]) func repeatedReadsPassAdmissionControl(hasRoundFailed: Bool) throws {
         var limits = GatewayLimits()
-        limits.totalUnsentReplyBytesMax = 600_000
-        limits.totalBufferedRequestBytesMax = 400_000
-        limits.channelWriteBufferBytes = 1000
-        return limits
-    }
-
-    private static let get = request("GET", "a")
-    /// A request of 1,000 bytes with a reply of 2,000 bytes.
-    private static let longGet = request("MGET", "a", String(repeating: "k", count: 1000))
-
-    private func send(_ request: [UInt8], times count: Int, to client: TestClient) throws {
-        for _ in 0..<count { try client.send(request) }
-    }
-
-    @Test func wholePipelineIsProcessedBeforeClientReadsAnyReply() throws {
-        let client = try TestClient()
-        let reads = try client.countReads()
-        client.setWritable(false)
-        for _ in 0..<3000 {
-            try client.send(request("SET", "a", Self.value, "GET"))
-            client.channel.read()
-        }
-        #expect(reads.count == 3000)
-        #expect(client.service.requests.count == 3000)
-        client.setWritable(true)
-        let received = try client.received()
-        let isWhole = received == "$-1\r\n" + String(repeating: Self.reply, count: 2999)
-        #expect(isWhole)
-    }
-
-    @Test func replyBacklogPausesOnlyTheSlowClient() throws {
-        let slow = try TestClient(limits: Self.limits)
-        let other = try TestClient(beside: slow)
-        let reads = try slow.countReads()
-        #expect(try slow.ask("SET", "a", Self.value) == "+OK\r\n")
-        slow.setWritable(false)
-        try send(Self.longGet, times: 150, to: slow)
-        let takenCount = slow.service.requests.count - 1
-        #expect((100...103).contains(takenCount), "\(takenCount) requests were taken")
-        slow.channel.read()
-        #expect(reads.count == 1, "requests wait, and further ones are read")
-        try send(Self.longGet, times: 200, to: slow)
-        slow.channel.read()
-        #expect(reads.count == 1, "too many of them wait")
-        for _ in 0..<10 { #expect(try other.ask("GET", "a") == Self.reply, "whoever holds little does not wait") }
-
-        slow.setWritable(true)
-        let received = try slow.received()
-        let isWhole = received == String(repeating: "*2\r\n\(Self.reply)$-1\r\n", count: 350)
-        #expect(isWhole)
-        #expect(reads.count == 2)
-        #expect(try slow.ask("INFO", "clients").contains("waiting_request_bytes:0\r\nwaiting_reply_bytes:0\r\n"))
-    }
-
-    @Test func pausedRequestsResumeInBatches() throws {
-        var limits = GatewayLimits()
-        limits.totalUnsentReplyBytesMax = 60_000
-        limits.channelWriteBufferBytes = 1000
+        limits.workUnitsPerShardMax = 100
         let client = try TestClient(limits: limits)
-        client.setWritable(false)
-        for _ in 0..<20 { try client.send(String(repeating: "PING\r\n", count: 1000)) }
-        let before = client.gateway.counters.commandsProcessed
-        #expect(before < 4000)
-        client.setWritable(true)
-        #expect(client.gateway.counters.commandsProcessed <= before + UInt64(limits.inFlightCommandsPerClientMax), "others have their turn")
-        client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(20))
-        #expect(client.gateway.counters.commandsProcessed == 20_000)
-        #expect(try client.receivedBytes().count == 20_000 * 7)
+        (client.service.round, client.service.answersAtOnce) = (first, false)
+        try client.send(String(repeating: "GET b\r\n", count: 500))
+        #expect(try client.received() == "" && client.service.lentCount == 500)
+        if hasRoundFailed { first.settle(isConfirmed: false) }
+        try client.send("PING\r\n")
+        var replies = try client.received()
+        for _ in 0..<20 {
+            #expect(client.service.waitingCount <= 100)
+            client.service.answerAllBackwards()
+            replies += try client.received()
+        }
+        #expect(replies == String(repeating: "$-1\r\n", count: 500) + "+PONG\r\n")
     }
 
-    @Test func manyClientsThatWaitForLargeRepliesAreAllAnswered() throws {
-        var limits = GatewayLimits()
-        limits.totalUnsentReplyBytesMax = 12 << 20
-        let first = try TestClient(limits: limits)
-        #expect(try first.ask("SET", "a", String(repeating: "v", count: 100_000)) == "+OK\r\n")
-        let clients = try [first] + (0..<15).map { _ in try TestClient(beside: first) }
-        first.service.answersAtOnce = false
-        for client in clients {
-            client.setWritable(false)
-            try client.send([[UInt8]](repeating: Self.get, count: 100).joined())
-        }
-        while first.service.waitingCount > 0 {
-            first.service.answerAllBackwards()
-            first.channel.embeddedEventLoop.run()
-        }
-        first.service.answersAtOnce = true
-        for client in clients { client.setWritable(true) }
-        for client in clients { #expect(try client.receivedBytes().count == 100 * 100_011) }
-    }
-
-    @Test func unsentReplyLimitHoldsForAnyNumberOfClients() throws {
-        var limits = Self.limits
-        limits.totalUnsentReplyBytesMax = 3_000_000
-        let first = try TestClient(limits: limits)
-        #expect(try first.ask("SET", "a", Self.value) == "+OK\r\n")
-        for _ in 0..<40 {
-            let client = try TestClient(beside: first)
-            client.setWritable(false)
-            try client.send([[UInt8]](repeating: Self.get, count: 1000).joined())
-        }
-        let replyBytes = (first.service.requests.count - 1) * Self.reply.utf8.count
-        #expect(replyBytes < 2_000_000 + 41 * 20_000)
-        #expect(try first.ask("GET", "a") == Self.reply)
-        #expect(try first.ask("CLIENT", "LIST").contains(" omem=100"), "who holds the most can be seen")
-    }
-
-    @Test func disconnectFreesReplyCapacityForOtherClients() throws {
-        let first = try TestClient(limits: Self.limits)
-        let second = try TestClient(beside: first)
-        #expect(try first.ask("SET", "a", Self.value) == "+OK\r\n")
-        for client in [first, second] { client.setWritable(false) }
-        try send(Self.get, times: 120, to: first)
-        try send(Self.get, times: 90, to: second)
-        let takenCount = first.service.requests.count
-        #expect((150...160).contains(takenCount), "\(takenCount) requests were taken")
-        try first.channel.close().wait()
-        first.channel.embeddedEventLoop.run()
-        #expect(first.service.requests.count > takenCount, "the second client has taken nothing, and goes on")
-        second.setWritable(true)
-        #expect(try second.receivedBytes().count == 90 * Self.reply.utf8.count)
-    }
-
-    @Test func nonReadingClientIsClosedOnlyWhenBuffersAreFull() throws {
-        let first = try TestClient(limits: Self.limits)
-        let second = try TestClient(beside: first)
-        let loop = first.channel.embeddedEventLoop
-        #expect(try first.ask("SET", "a", Self.value) == "+OK\r\n")
-        for client in [first, second] { client.setWritable(false) }
-        for _ in 0..<5 {
-            for client in [first, second] { try client.send(Self.get) }
-            loop.advanceTime(by: .seconds(50))
-        }
-        #expect(first.isConnected && second.isConnected)
-        for client in [first, second] {
-            try send(Self.longGet, times: 300, to: client)
-            client.channel.read()
-        }
-        loop.advanceTime(by: .seconds(61))
-        #expect([first, second].filter(\.isConnected).count == 1, "one is closed, and the other can go on")
-        #expect(first.gateway.counters.disconnectsForUnreadReplies == 1)
-    }
-
-    @Test func clientThatDrainedItsRepliesIsNotClosedLater() throws {
-        let client = try TestClient(limits: Self.limits)
-        #expect(try client.ask("SET", "a", Self.value) == "+OK\r\n")
-        client.setWritable(false)
-        try send(Self.get, times: 120, to: client)
-        client.setWritable(true)
-        #expect(try client.receivedBytes().count == 120 * Self.reply.utf8.count)
-        client.channel.embeddedEventLoop.advanceTime(by: .minutes(10))
+    @Test func halfClosedClientGetsItsHeldReplies() throws {
+        _ = try ask("GET a")
+        client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         #expect(client.isConnected)
+        #expect(try settle(first, isConfirmed: true) == "$1 1 " && !client.isConnected)
+    }
+
+    @Test func heldRepliesCountAsUnansweredCommands() throws {
+        let limit = GatewayLimits().inFlightCommandsPerClientMax
+        _ = try ask(String(repeating: "GET b;", count: limit + 10))
+        client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(10))
+        #expect(client.service.lentCount == limit)
+        client.service.round = second
+        #expect(try settle(first, isConfirmed: true).count == limit * 4)
+        #expect(try settle(second, isConfirmed: true).count == 10 * 4)
+    }
+
+    @Test(arguments: [true, false]) func pipelinedScriptsRunInlineAndGoThroughTheLogIfTheRoundFails(isConfirmed: Bool) throws {
+        func outcome(_ number: Int) -> ServiceReply { .outcome(.value([1, 3] + ":\(number)\r\n".utf8)) }
+        for _ in 0..<3 {
+            client.service.replies = [outcome(0)]
+            _ = try ask("EVAL x 1 a")
+        }
+        let before = sentCount
+        if case .outcome(let inline) = outcome(1) { client.service.inlineScriptOutcome = inline }
+        client.service.replies = [outcome(2), outcome(3)]
+        #expect(try ask("EVAL x 1 a;EVAL x 1 a") == "" && sentCount == before)
+        #expect(try settle(first, isConfirmed: isConfirmed) == (isConfirmed ? ":1 :1 " : ":2 :3 "))
     }
 }

@@ -35,15 +35,22 @@ final class ScriptedService: CommandService, InlineTable {
     /// Whether reads are answered inline, without a request.
     var hasLease = false
 
+    /// If set, reads are answered inline, and wait for this round.
+    var round: ReadConfirmation?
+    var inlineScriptOutcome: Outcome?
     private(set) var leaseCheckCount = 0
     private(set) var lentCount = 0
 
-    func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?) {
+    func updateCachedPermitCheck(of key: Key, _ checked: inout CachedPermitCheck?) {
         guard checked == nil else { return }
         leaseCheckCount += 1
-        checked = CachedLeaseCheck(
-            routerExecutorIndex: 0, shardOrdinal: 0,
-            leasedLocalTable: hasLease ? LeasedTable(table: self, readRequirements: InlineReadRequirements(), featureLevel: .newest) : nil)
+        var table = PermittedTable(table: self, readRequirements: InlineReadRequirements(), featureLevel: .newest)
+        table.confirmation = round
+        checked = CachedPermitCheck(routerExecutorIndex: 0, shardOrdinal: 0, localTable: hasLease || round != nil ? table : nil)
+    }
+
+    func answerInline(_ procedure: Procedure) -> (answer: InlineAnswer, shard: Int)? {
+        inlineScriptOutcome.map { (InlineAnswer(outcome: $0, confirmation: round), 0) }
     }
 
     func answerInline(_ query: Query, at point: InlineReadRequirements) -> Outcome? { outcome(of: query) }

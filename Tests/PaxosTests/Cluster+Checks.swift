@@ -48,7 +48,7 @@ extension Cluster {
 
     private func noteGrant(_ message: HeartbeatReply, _ index: Int) {
         let holder = nodes[self.index(message.ballot.node)]
-        guard settings.usesLeases, holder.group?.leads == message.ballot else { return }
+        guard settings.reads != .quorum, holder.group?.leads == message.ballot else { return }
         let until = holder.time(message.sentAt + askedLease)
         if nodes[index].granted.ballot != message.ballot || nodes[index].granted.until < until {
             nodes[index].granted = (message.ballot, until)

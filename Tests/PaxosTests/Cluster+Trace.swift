@@ -18,7 +18,7 @@ extension Cluster {
         case .freeSpaceChanged(let hasFreeSpace): hasFreeSpace ? "has room again" : "has no room"
         case .streamClosed(let node): "loses its stream to \(node)"
         case .streamsChanged(let nodes): "has streams with \(nodes)"
-        case .readModeChanged(let reads): "is told to read by \(reads)"
+        case .readModeChanged(let reads): "is told to read by \(reads?.rawValue ?? "the default")"
         case .machinePauseDetected: "notices a pause"
         case .leadershipCheckWanted: "is asked to confirm"
         case .longCommandAnnounced: "expects a long command"

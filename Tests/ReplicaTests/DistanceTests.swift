@@ -20,8 +20,9 @@ private final class Datacenters {
 
     let world: World
 
-    init(_ reads: ReadMode) {
+    init(_ reads: ReadMode?, staleness: TimeSpan = ClusterSettings().stalenessMax) {
         var cluster = ClusterSettings()
+        cluster.stalenessMax = staleness
         cluster.reads = reads
         world = World(seed: 7, cluster: cluster, preferredLeader: NodeID(rawValue: 1))
         world.network.jitter = 30_000...30_000
@@ -71,6 +72,59 @@ struct DistanceTests {
         let cluster = Datacenters(reads)
         #expect(cluster.wait(cluster.write("SET k new", at: 3)).roundTrips < 1.2)
         #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "new")
+    }
+
+    @Test(arguments: [1, 2, 3] as [UInt16]) func pipelineOfReadsTakesOneRoundTripByDefault(node: UInt16) {
+        let cluster = Datacenters(nil)
+        let messages = cluster.world.roundMessageCount
+        let calls = (0..<300).map { _ in cluster.read("GET k", at: node) } + [cluster.run("read", "k", at: node)]
+        #expect(calls.allSatisfy { cluster.wait($0).text == "old" && (1...1.2).contains($0.roundTrips) })
+        #expect((cluster.world.roundMessageCount == messages) == (node != 1), "a follower's query carries the second vote")
+    }
+
+    @Test func readThatArrivesDuringARoundWaitsForItsOwnOnly() {
+        let cluster = Datacenters(nil)
+        _ = cluster.read("GET k", at: 1)
+        cluster.pass(20)
+        #expect((1...1.1).contains(cluster.wait(cluster.read("GET k", at: 1)).roundTrips))
+    }
+
+    @Test(arguments: [false, true]) func readThatIsValidatedLaterTakesNoRound(mayBeStale: Bool) {
+        let cluster = Datacenters(nil)
+        var read = ParticipantRead()
+        read.mayBeStale = mayBeStale
+        #expect((cluster.wait(cluster.send(.query(.part(read)), at: 1)).roundTrips < 0.1) == mayBeStale)
+    }
+
+    @Test func leaderAnswersLocalReadsEvenIfItsLastQuorumIsTooOld() {
+        let cluster = Datacenters(nil, staleness: .milliseconds(10))
+        let call = Datacenters.Call()
+        let leader = cluster.world[1].life
+        leader?.perform { leader?.server.execute(.query(.request("GET k")), isLocal: true) { call.reply = $0 } }
+        #expect(cluster.wait(call).text == "old")
+    }
+
+    /// The old leader's clock stands still, so it never notices that it is cut off.
+    @Test(arguments: [
+        Query.request("GET k"), .request("LLEN k"), .count, .modifiedSlots(keys: [Array("k".utf8)]),
+        .transaction(Transaction(conditions: [WatchedKey(key: Array("k".utf8), modifiedSlot: 1)], commands: [])),
+        .script(ScriptRead(script("read", "k"))), .part(ParticipantRead()),
+    ])
+    func frozenLeaderShowsNothingOfItsTableByDefault(query: Query) {
+        let cluster = Datacenters(nil)
+        let world = cluster.world
+        world[1].clock.setRate(-999_999, at: world.now)
+        world.isolate(NodeID(rawValue: 1))
+        #expect(cluster.wait(cluster.write("DEL k", at: 2)).reply == .outcome(.integer(1)))
+        let call = cluster.send(.query(query), at: 1)
+        cluster.pass(2_000)
+        #expect(world[1].life?.server.report.role == .leader && call.reply == nil)
+        world[1].clock.setRate(0, at: world.now)
+        world.network.heal()
+        world[1].life?.server.wakeTimerFired()
+        let isRepeated = if case .outcome? = cluster.wait(call).reply { true } else { false }
+        #expect(isRepeated)
+        if case .get = query { #expect(call.text == "nil") }
     }
 
     @Test func leaderReadSeesWritesOrderedBeforeSlotThatFollowerLearnedEarly() {
@@ -254,7 +308,7 @@ struct DistanceTests {
 
     @Test func inlineReadIsRefusedWhileChosenEntriesAreUnapplied() {
         let cluster = Datacenters(.lease)
-        let read = { cluster.world[1].life?.server.tableForLeaseReads()?.answer(.request("GET k")) }
+        let read = { cluster.world[1].life?.server.tableForInlineReads()?.answer(.request("GET k")) }
         #expect(read() == .value(Array("old".utf8)))
         cluster.world[1].tableDelay = 200_000...200_000
         cluster.wait(cluster.write("SET k new", at: 3))

@@ -15,7 +15,7 @@ import Testing
         }
         shard.run(for: .milliseconds(1000))
         #expect(replies.isEmpty)
-        #expect(shard.server.tableForLeaseReads() == nil)
+        #expect(shard.server.tableForInlineReads() == nil)
         #expect(!shard.server.checkTableIsFreshEnough())
         #expect(shard.server.report.timeWaitingToLearnKeyRange != nil)
         #expect(shard.administer(.setMembers([NodeID(rawValue: 1), NodeID(rawValue: 2)])) == .notLeader(nil))

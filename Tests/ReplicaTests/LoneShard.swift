@@ -99,7 +99,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
             client: { [unowned self] in
                 clients = ShardClients($0, $1, send: $2)
                 return clients
-            }, elections: elections)
+            }, rounds: RoundBatcher(roles: PublishedRoles(), runAtEndOfIteration: { _ in }, beginRound: { _, _ in }), elections: elections)
         server.onEvent = { [unowned self] in if case .problem(let problem) = $0 { problems.append(problem) } }
     }
 

@@ -154,9 +154,9 @@ private final class Leader {
         let scripts = [script("take", "none"), script("take", "first"), script("slow", "first"), script("read", "first")]
         #expect(scripts.map(leader.read) == ["-", "entry", "entry", "2"])
         #expect(leader.shard.commands.count == entries)
-        let inline: [Outcome?] = reads == .lease ? [.value(bytes("-")), nil, nil, .value(bytes("2"))] : [nil, nil, nil, nil]
-        #expect(scripts.map(leader.shard.server.answerInline) == inline)
-        #expect((leader.shard.server.tableForLeaseReads() == nil) == (reads == .quorum))
+        let inline = scripts.map(leader.shard.server.answerInline)
+        #expect(inline.map { $0?.outcome } == [.value(bytes("-")), nil, nil, .value(bytes("2"))])
+        #expect(inline.allSatisfy { $0?.confirmation == nil }, "the only voter needs no round")
     }
 
     @Test func readOnlyScriptDoesNotSeeUnappliedWrites() throws {

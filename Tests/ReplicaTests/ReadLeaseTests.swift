@@ -28,11 +28,15 @@ import Testing
 
     private func point(of life: Life, by clocks: (any Clocks)? = nil) -> InlineReadRequirements? {
         let recorder = PointRecorder()
-        _ = life.server.readLease.leasedTableIfValid(wrapping: recorder, clocks ?? life)?.answer(.get(key: [1]))
+        let batcher = RoundBatcher(roles: PublishedRoles(), runAtEndOfIteration: { _ in }, beginRound: { _, _ in })
+        let permitted = life.server.readPermit.permittedTable(recorder, clocks ?? life, batcher: batcher)
+        _ = permitted?.answer(.get(key: [1]))
         return recorder.point
     }
 
-    private func start(seed: UInt64, _ cluster: ClusterSettings = ClusterSettings()) throws -> (World, Life) {
+    private func start(seed: UInt64, reads: ReadMode? = .lease) throws -> (World, Life) {
+        var cluster = ClusterSettings()
+        cluster.reads = reads
         let world = World(seed: seed, cluster: cluster)
         for machine in world.machines { machine.start() }
         world.run(for: .milliseconds(3000))
@@ -79,10 +83,10 @@ import Testing
         #expect(point(of: leader) != nil)
     }
 
-    @Test func quorumReadsHaveNoLease() throws {
-        var cluster = ClusterSettings()
-        cluster.reads = .quorum
-        let (world, leader) = try start(seed: 1, cluster)
-        #expect(point(of: leader) == nil && world.leader != nil)
+    @Test(arguments: [nil, .quorum, .lease] as [ReadMode?]) func inlineReadsNeedARoundUnlessThereIsALease(reads: ReadMode?) throws {
+        let (world, leader) = try start(seed: 1, reads: reads)
+        defer { extendLifetime(world) }
+        let table = try #require(leader.server.tableForInlineReads())
+        #expect((table.confirmation == nil) == (reads == .lease))
     }
 }

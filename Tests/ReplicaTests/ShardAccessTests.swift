@@ -78,7 +78,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         shard.received(.answer(token: token, .integer(Int64(number))), from: node)
     }
 
-    func takeTokens() -> [UInt64] { takeSent().compactMap { if case .query(let token, _, _) = $0.message { token } else { nil } } }
+    func takeTokens() -> [UInt64] { takeSent().compactMap { if case .query(let token, _, _, _) = $0.message { token } else { nil } } }
 
     func takeSent() -> [(message: ServiceMessage, to: NodeID)] {
         defer { sent = [] }
@@ -94,10 +94,10 @@ private final class RemoteNode: NetworkPort, TimingPort {
         for level in [1, Int(FeatureLevel.floor.rawValue)] {
             node.run(for: .milliseconds(60))
             let sent = node.takeSent()
-            guard sent.count == 1, case .query(let token, .featureLevel, _) = sent[0].message else { throw Unexpected() }
+            guard sent.count == 1, case .query(let token, .featureLevel, _, _) = sent[0].message else { throw Unexpected() }
             node.answer(token, level, from: n2)
         }
-        guard case .query(_, let query, _) = node.takeSent().first?.message else { throw Unexpected() }
+        guard case .query(_, let query, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         #expect(query == .request("LLEN k"))
     }
 
@@ -113,9 +113,9 @@ private final class RemoteNode: NetworkPort, TimingPort {
         var sentBesideLevelQueries: [Query?] = []
         for _ in 0..<200 where replies.isEmpty {
             for (message, _) in node.takeSent() {
-                let query: Query? = if case .query(_, let query, _) = message { query } else { nil }
+                let query: Query? = if case .query(_, let query, _, _) = message { query } else { nil }
                 if query != .featureLevel { sentBesideLevelQueries.append(query) }
-                if case .query(let token, _, _) = message { node.answer(token, 6, from: n2) }
+                if case .query(let token, _, _, _) = message { node.answer(token, 6, from: n2) }
             }
             node.run(for: .milliseconds(50))
         }
@@ -137,8 +137,8 @@ private final class RemoteNode: NetworkPort, TimingPort {
         for (command, connection) in zip(commands, [1, 1, 2] as [UInt64]) {
             node.shard.execute(command, isLocal: false, connection: ConnectionID(rawValue: connection)) { replies.append($0) }
         }
-        func sent() -> [Query?] { node.takeSent().map { if case .query(_, let query, _) = $0.message { query } else { nil } } }
-        guard case .query(let token, _, _) = node.sent.first?.message else { throw Unexpected() }
+        func sent() -> [Query?] { node.takeSent().map { if case .query(_, let query, _, _) = $0.message { query } else { nil } } }
+        guard case .query(let token, _, _, _) = node.sent.first?.message else { throw Unexpected() }
         #expect(sent() == [.featureLevel, queries[1]])
         node.answer(token, Int(level.rawValue), from: n2)
         #expect(sent().contains(nil) == (level == .v8))
@@ -189,7 +189,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         var replies: [ServiceReply] = []
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { replies.append($0) }
         let first = try #require(node.takeSent().first)
-        guard case .query(let token, _, _) = first.message else { throw Unexpected() }
+        guard case .query(let token, _, _, _) = first.message else { throw Unexpected() }
         #expect(first.to == n2)
         node.shard.received(.queryRefused(token: token, .notLeader(n3.rawValue)), from: n2)
         #expect(node.takeSent().map(\.to) == [n3])
@@ -203,7 +203,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         if isRefused { node.shard.received(.queryRefused(token: first[0], .notLeader(nil)), from: n2) }
         node.answer(first[1], 1, from: n2)
         node.run(for: .milliseconds(isRefused ? 20 : 1100))
-        for (message, leader) in node.takeSent() { if case .query(let token, _, _) = message { node.answer(token, 2, from: leader) } }
+        for (message, leader) in node.takeSent() { if case .query(let token, _, _, _) = message { node.answer(token, 2, from: leader) } }
         #expect(node.numbers == [2, 2])
     }
 
@@ -285,7 +285,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     @Test func lateRefusalFromPreviousNodeDoesNotChangeRetryTarget() throws {
         let node = try RemoteNode()
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { _ in }
-        guard case .query(let token, _, _) = node.takeSent().first?.message else { throw Unexpected() }
+        guard case .query(let token, _, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         node.shard.execute(.mutation(.write(DeleteKeys(keys: [[1]]))), isLocal: false) { _ in }
         guard case .propose(let session, let sequence, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         node.shard.received(.queryRefused(token: token, .notLeader(nil)), from: n2)

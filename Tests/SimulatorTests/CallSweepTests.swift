@@ -33,7 +33,9 @@ struct CallSweepTests {
     @Test func ioErrorEndsProcessWithMessageAndLosesNothing() {
         for outcome in outcomes(.error, .service, step: 42) {
             #expect(outcome.result.violations.isEmpty, "\(outcome.options.replayCommand)")
-            #expect(outcome.hasEnded, "\(outcome.call.action) of \(outcome.call.path) fails, and the process goes on")
+            // A failed write of the ledger's mark only makes the mark lag.
+            let isMark = outcome.call.path.hasSuffix("ledger.sqlite-end")
+            #expect(outcome.hasEnded != isMark, "\(outcome.call.action) of \(outcome.call.path) fails")
         }
     }
 

@@ -48,11 +48,11 @@ import Testing
     }
 
     @Test func shardReadModeOverridesDefaultAndMapGroupNeverUsesReadLeases() throws {
-        func modes(_ file: ParsedFile) throws -> [ReadMode] {
+        func modes(_ file: ParsedFile) throws -> [ReadMode?] {
             let cluster = try file.rows.cluster(source: "the map")
             return (cluster.shards + [cluster.map]).map(cluster.reads)
         }
-        #expect(try modes(file(ofA: "everywhere")) == [.everywhere, .lease, .lease])
+        #expect(try modes(file(ofA: "everywhere")) == [.everywhere, nil, nil])
         #expect(try modes(file("everywhere", ofA: "quorum")) == [.quorum, .everywhere, .lease])
         #expect(try modes(file("quorum", ofA: "lease")) == [.lease, .quorum, .quorum])
         #expect { try file(ofA: "fast") } throws: { "\($0)".contains("'fast' is not known") }
@@ -66,17 +66,17 @@ import Testing
 
     @Test func planListsShardsWhoseReadModeChanges() throws {
         #expect(
-            try change(file(), file("everywhere", ofA: "lease")).plan == [
+            try change(file(), file("everywhere", ofA: "quorum")).plan == [
                 "b: each full replica will answer reads, and writes will wait for the farthest"
             ])
-        #expect(try change(file(ofA: "everywhere"), file()).plan == ["a: the leader will answer reads, under its lease"])
-        #expect(try change(file(), file("lease")).plan.isEmpty)
+        #expect(try change(file(ofA: "everywhere"), file()).plan == ["a: the leader will answer reads once a majority has confirmed it"])
+        #expect(try change(file(), file("quorum")).plan.isEmpty)
     }
 
     @Test func statusShowsReadModeAndLeaseholders() throws {
         var status = status(try file(ofA: "everywhere"))
         status.nodes[1].status?.shards[0].holdsReadLease = true
         #expect(status.nodes.map { status.replicaLines($0, "a")[0] } == ["★ leader", "follower, read lease", "follower", "no replica"])
-        #expect(status.table().matches(of: /reads: \w+/).map(\.output) == ["reads: everywhere"])
+        #expect(status.table().matches(of: /reads: \w+/).map(\.output) == ["reads: everywhere", "reads: quorum"])
     }
 }

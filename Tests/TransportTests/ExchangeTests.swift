@@ -138,7 +138,7 @@ import Testing
     {
         try await run(try await loopbackCluster(transport: transport)) { nodes in
             for (node, peer) in [(nodes[0], id(2)), (nodes[1], id(1))] {
-                try await eventually("they speak version 5") { try await node.status(of: peer).version == 5 }
+                try await eventually("they speak version 6") { try await node.status(of: peer).version == 6 }
             }
             #expect(try await nodes[0].counters.dropped.isEmpty)
         }

@@ -64,7 +64,7 @@ import Testing
         frame.setInteger(9 as UInt8, at: 4)
         let error = #expect(throws: WireError.self) { try receiver.frame(datagram: frame) }
         #expect(error == .version(theirs: 9))
-        #expect(error?.description == "protocol version 9, where this node speaks versions 3 and 5")
+        #expect(error?.description == "protocol version 9, where this node speaks versions 3, 5 and 6")
     }
 
     @Test func reservedFlagsAreRefused() {

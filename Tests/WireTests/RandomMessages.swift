@@ -145,7 +145,9 @@ struct MessageMaker {
             .propose(session: session, sequence: word(), previous: word(), command: bytes(50)),
             .refused(session: session, sequence: word(), .notLeader(two.rawValue)),
             .refused(session: session, sequence: word(), .notLeader(nil)),
-            .query(token: word(), .get(key: bytes(9)), connection: version > 3 ? word() : nil),
+            .query(
+                token: word(), .get(key: bytes(9)), connection: version > 3 ? word() : nil,
+                vote: version > 5 && coin() ? QueryVote(ballotRound: number(), incarnation: word()) : nil),
             .query(token: word(), .scan(after: word(), count: 3, pattern: nil)),
             .answer(token: word(), .value(nil)), .answerTooLarge(token: word(), byteCount: number()),
             .queryRefused(token: word(), .busy), .queryRefused(token: word(), .diskFull), .snapshotUnavailable, .snapshotInProgress,
@@ -168,9 +170,20 @@ struct MessageMaker {
     mutating func nodeMessages() -> [Section] {
         let heartbeat = NodeHeartbeat(
             sentAt: processTime(), lease: .milliseconds(Int64(count(999))), groups: GroupBitSet(bytes: bytes(9)),
-            echoedProbe: coin() ? processTime() : nil)
+            echoedProbe: coin() ? processTime() : nil,
+            withoutLease: version > 5 && coin()
+                ? GroupsWithoutLease(groups: GroupBitSet(bytes: bytes(9)), echoedProbe: coin() ? processTime() : nil) : nil)
         let reply = NodeHeartbeatReply(sentAt: processTime(), groups: GroupBitSet(bytes: bytes(9)), probe: processTime())
-        return [.node(.heartbeat(heartbeat)), .node(.reply(reply))]
+        let round = RoundID(number: number(), sentAt: processTime())
+        let votes = (0..<count(4)).map { _ in
+            ShardVote(
+                shard: ShardID(rawValue: UInt32(truncatingIfNeeded: word())),
+                vote: coin() ? ReadVote(ballot: ballot(), incarnation: Incarnation(rawValue: word())) : nil)
+        }
+        return [
+            .node(.heartbeat(heartbeat)), .node(.reply(reply)), .node(.round(.request(round, shards: votes.map(\.shard)))),
+            .node(.round(.reply(round, votes: votes))),
+        ]
     }
 
     /// At least one section of every kind, from node 1 to node 2.
@@ -203,7 +216,7 @@ extension FrameCodec {
             switch section {
             case .envelope(let envelope, let shard): buffer.writeSection(envelope, shard: shard, version: frame.version)
             case .service(let body, let shard): buffer.writeSection(body, shard: shard, version: frame.version)
-            case .node(let message): buffer.writeSection(message)
+            case .node(let message): buffer.writeSection(message, version: frame.version)
             case .link(let message): buffer.writeSection(message)
             case .broadcast(let message): buffer.writeSection(message)
             }

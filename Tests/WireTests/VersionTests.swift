@@ -68,7 +68,7 @@ import Testing
     @Test func firstVersionIsUsedUntilThePeersHelloArrives() throws {
         #expect(version(of: sender.frame(of: [])) == 3)
         try sender.recordHello(receiver.hello, from: two)
-        #expect(version(of: sender.frame(of: [])) == 5)
+        #expect(version(of: sender.frame(of: [])) == 6)
         sender.reconnects(to: two)
         #expect(version(of: sender.frame(of: [])) == 3)
     }
@@ -193,13 +193,13 @@ import Testing
         #expect(throws: WireError.misnamedSender(one)) { try receiver.recordHello(reordered.hello, from: one) }
     }
 
-    @Test func version5HeaderMatchesTheGoldenBytes() throws {
+    @Test func version6HeaderMatchesTheGoldenBytes() throws {
         sender.clusterIdentity = 0x0102_0304_0506_0708
         try sender.recordHello(receiver.hello, from: two)
         let frame = sender.frame(of: [.link(.echo(number: 7))])
         let digits = frame.readableBytesView.map { String(UInt16($0) | 0x100, radix: 16).suffix(2) }.joined()
         // Magic, version, flags, sender, receiver, length; then cluster, checksum, and an echo.
-        #expect(digits.hasPrefix("44435245" + "0500" + "01000200" + "11000000" + "0807060504030201"))
+        #expect(digits.hasPrefix("44435245" + "0600" + "01000200" + "11000000" + "0807060504030201"))
         #expect(digits.hasSuffix("420000000008000000" + "0700000000000000"))
         #expect(frame.readableBytes == 30 + 17)
     }

@@ -15,7 +15,7 @@ import DequeModule
 ///
 /// `Ports` declares what a replica needs from storage, the network and the clocks. `Writes` and `Reads` queue the clients' commands, and
 /// `Waiting` holds the writes that can't be proposed yet. `Log` commits and compacts the ledger, `Leadership` paces elections and shares
-/// leases among a node's replicas, and `Limits` has the settings and limits.
+/// leases among a node's replicas, `Rounds` confirms a leader that has no lease, and `Limits` has the settings and limits.
 ///
 /// `Expiry` deletes expired keys, `ProcedureScheduler` runs scripts, `Blocking` serves commands such as `BLPOP`, and `Changes` reports
 /// changed keys. `TwoPhase` recovers transactions across shards, `Transfers` moves keys to other shards, and `Snapshots` lets replicas
@@ -40,12 +40,13 @@ final class Replica {
     private let network: any NetworkPort
     let timing: any TimingPort
     let leases: SharedLeases
-    let readLease: ReadLease
+    let readPermit: ReadPermit
+    let confirmer: LeadershipConfirmer
     private(set) var readHorizon = ReadHorizon()
     /// Whether read leases were enabled at any time since this replica opened, so that a follower may have answered linearizable reads.
     private(set) var mayHaveGrantedReadLeases: Bool
-    /// The lease as it was last published to the node's other event loops. It is kept so that only changes are published.
-    private var publishedLeaseTerms: ReadLease.Terms?
+    /// The permit as it was last published to the node's other event loops. It is kept so that only changes are published.
+    private var publishedPermitTerms: ReadPermit.Terms?
     /// How many pauses of the machine, as by a hypervisor, this replica has already reported to its Paxos group.
     private var handledMachinePauseCount: Int = 0
     private var electionLimiterClient: ElectionLimiterClient
@@ -70,14 +71,15 @@ final class Replica {
 
     init(
         _ group: Group, settings: ShardServer.Settings, recovered: LedgerState, ledger: any LedgerPort, table: any TablePort,
-        network: any NetworkPort, timing: any TimingPort, elections: ElectionLimiter, leases: SharedLeases
+        network: any NetworkPort, timing: any TimingPort, elections: ElectionLimiter, leases: SharedLeases, rounds: RoundBatcher
     ) {
         self.group = group
         self.table = table
         self.network = network
         self.timing = timing
         self.leases = leases
-        readLease = ReadLease(leases)
+        readPermit = ReadPermit(leases)
+        confirmer = LeadershipConfirmer(shard: settings.shard.id, batcher: rounds)
         self.electionLimiterClient = ElectionLimiterClient(elections, at: timing.now)
         status = group.status
         isWitness = group.isWitness
@@ -93,7 +95,7 @@ final class Replica {
             ledger, recovered: recovered, tailSlots: limits.logSlotsKeptForCatchUp, bytesPerLedgerReadMax: group.settings.messageBytesMax)
         chosenEntryBuffer = ChosenEntryBuffer(givenToTableUpTo: group.queuedForApplyUpTo)
         expiry = KeyExpiry(
-            node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing, readLease: readLease)
+            node: group.identity.node, limits: limits, proposals: proposals, table: table, timing: timing, readPermit: readPermit)
         proposals.refreshTimeInCommand = { [unowned expiry] in expiry.refreshGroupClockTime(of: &$0) }
         proposals.waitQueue.onWaitBegan = { [unowned self] id in
             sessionOrder.recordEnteredWaitQueue(id)
@@ -101,12 +103,13 @@ final class Replica {
         }
     }
 
-    /// Stops the replica. It gives up its lease, and deregisters from the node's shared heartbeats and from its `ElectionLimiter`.
+    /// Stops the replica. It gives up its lease and its vote, and deregisters from the node's shared heartbeats and from its `ElectionLimiter`.
     func close() {
         if status.isQuiescent { leases.removeQuiescentGroup(&group) }
         electionLimiterClient.close()
         isClosed = true
-        readLease.publish(nil)
+        readPermit.publish(nil)
+        confirmer.close()
     }
 
     /// Removes and returns the requests for `ShardServer`, oldest first. Any input to the Paxos group can add some, so the server collects
@@ -149,15 +152,17 @@ final class Replica {
         electionLimiterClient.limiter.hasManyHeartbeatingLeaders(backoff: leases.timeoutBackoffFactor)
     }
 
-    /// Records a heartbeat's round trip. If this node leads many active groups and has lost this lease, its own heartbeats may be what
+    /// Records a heartbeat's round trip. If this node leads many active groups and this one's quorum is late, its own heartbeats may be what
     /// delays the replies. The delay then counts as overload, which makes the node send heartbeats less often.
     private func record(roundTrip: TimeSpan, to node: NodeID) {
         proposalPacing.recordRoundTrip(roundTrip, to: node)
-        guard nodeHasManyHeartbeatingLeaders, status.isReadable, !groupReadStatus.leaseHolds(at: timing.now) else { return }
+        guard nodeHasManyHeartbeatingLeaders, status.isReadable,
+            !group.accessWithoutCopying({ [timing] in $0.hasRecentQuorum(at: timing.now) })
+        else { return }
         leases.recordOverloadDelay(proposalPacing.queueingDelay(inRoundTrip: roundTrip, to: node) / 2)
     }
 
-    func updateSettings(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {
+    func updateSettings(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode?) {
         if reads == .everywhere { mayHaveGrantedReadLeases = true }
         if reads != group.settings.reads { step(.readModeChanged(reads)) }
         let isLeaderNew = preferredLeader != group.preferredLeader
@@ -171,21 +176,23 @@ final class Replica {
         guard status.isQuiescent else { return }
         leases.copyRenewedLeaseToGroup(&group)
         cachedGroupReadStatus = nil
-        publishLeaseToOtherEventLoops()
+        publishReadPermit()
     }
 
-    /// Publishes the current lease to the node's other event loops, which use it to answer reads. This runs after each change of the group
-    /// or its clock, and before any message is sent. Otherwise another loop could still use a lease that a sent message has given up.
-    private func publishLeaseToOtherEventLoops() {
-        var terms: ReadLease.Terms?
+    /// Publishes the permit under which the node's event loops answer reads. This runs after each change of the group or its clock, and
+    /// before any message is sent. Otherwise another loop could still use a lease or a ballot that a sent message has given up.
+    private func publishReadPermit() {
+        var terms: ReadPermit.Terms?
         let hasTime = status.leads == nil ? expiry.clockOffsetFromMonotonic != nil : expiry.knowsTimeForReads
-        if !isClosed, status.ballotForReads != nil, hasTime, acceptsCommands, let endsAt = groupReadStatus.leaseEnd {
-            terms = ReadLease.Terms(
-                endsAt: endsAt, chosenUpTo: status.chosenUpTo, lastPossiblyChosenSlot: status.horizon, featureLevel: status.level,
-                groupClockOffset: expiry.clockOffsetFromMonotonic,
+        // With a lapsed lease, reads go through the queue instead, which also has the lease renewed.
+        let usesRounds = status.leads != nil && status.readMode == .quorum && status.level.hasRounds
+        if !isClosed, status.ballotForReads != nil, hasTime, acceptsCommands, groupReadStatus.leaseEnd != nil || usesRounds {
+            terms = ReadPermit.Terms(
+                leaseEnd: groupReadStatus.leaseEnd, quorumVersion: confirmer.quorumVersion, chosenUpTo: status.chosenUpTo,
+                lastPossiblyChosenSlot: status.horizon, featureLevel: status.level, groupClockOffset: expiry.clockOffsetFromMonotonic,
                 knownMachinePauseCount: handledMachinePauseCount)
         }
-        if exchange(&publishedLeaseTerms, with: terms) != terms { readLease.publish(terms, below: readHorizon) }
+        if exchange(&publishedPermitTerms, with: terms) != terms { readPermit.publish(terms, below: readHorizon, quorum: confirmer.quorum) }
     }
 
     // MARK: Writes
@@ -303,18 +310,18 @@ final class Replica {
     /// Whether this replica is a follower that was granted a read lease. This does not check whether the lease has run out.
     var isReadLeaseHolder: Bool { status.ballotForReads != nil && status.leads == nil }
 
-    /// The table for linearizable reads that bypass the read queue and run on the caller's thread. Nil unless the last published lease
-    /// still holds. For an idle group that lease may be outdated, until the next read through the queue publishes the renewed one.
-    var tableForLeaseReads: LeasedTable? { readLease.leasedTableIfValid(wrapping: table, timing) }
+    /// The table for linearizable reads that bypass the read queue and run on the caller's thread. Nil unless the last published permit
+    /// still holds. An idle group's lease may be outdated there, until the next read through the queue publishes the renewed one.
+    func tableForInlineReads() -> PermittedTable? { readPermit.permittedTable(table, timing, batcher: confirmer.batcher) }
 
-    /// Whether this replica holds the leader's lease or a read lease, and its clock for TTLs (`GroupClock`) is set.
-    var holdsLeaseAndKnowsGroupClock: Bool {
+    /// Returns whether this replica holds the leader's lease or a read lease now. The check may change `status`.
+    func checkLease() -> Bool {
         guard !isClosed else { return false }
         checkForMachinePause()
         let now = timing.now
         // Fetch a quiescent group's renewed lease only if the old one expired. That costs more than a read, and never shortens the lease.
-        if !groupReadStatus.leaseHolds(at: now) { refreshLeaseIfQuiescent() }
-        return groupReadStatus.leaseHolds(at: now) && expiry.clockOffsetFromMonotonic != nil
+        if groupReadStatus.leaseEnd != nil, !groupReadStatus.leaseHolds(at: now) { refreshLeaseIfQuiescent() }
+        return groupReadStatus.leaseHolds(at: now)
     }
 
     /// Opens a read-only view of the table for another thread. The view includes all entries that the table has been given so far.
@@ -360,7 +367,7 @@ final class Replica {
         case .readsDropped(let count): reads.handleDroppedReads(readCount: count)
         case .keyExpiryReported(let report):
             expiry.received(report, isLeader: status.leads != nil)
-            publishLeaseToOtherEventLoops()
+            publishReadPermit()
             timing.scheduleEndOfIteration()
         case .readsAnswered(let outcomes): reads.handleTableAnswers(outcomes)
         case .longReadAnswered(let outcome): reads.handleLongReadResult(outcome)
@@ -429,8 +436,9 @@ final class Replica {
             expiry.tick(under: ballot, roundTripIfDistant: roundTripIfQuorumIsDistant) {
                 group.configuration.map { VoterSet($0.members) }
             }
-            publishLeaseToOtherEventLoops()
+            publishReadPermit()
         }
+        if confirmer.takeWantsHeartbeats() { step(.leadershipCheckWanted) }
         if !log.isCommitting { proposeQueuedCommands() }
         if timing.now >= status.deadline {
             checkForMachinePause()
@@ -470,10 +478,11 @@ final class Replica {
         if output.status.isQuiescent { leases.addQuiescentGroup(group) }
         electionLimiterClient.recordStatusChange(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
+        confirmer.update(from: status, to: output.status) { group.accessWithoutCopying { $0.readQuorum } }
         status = output.status
         readHorizon.update(status) { slot in group.accessWithoutCopying { $0.unchosenEntries(after: slot) } }
         cachedGroupReadStatus = nil
-        publishLeaseToOtherEventLoops()
+        publishReadPermit()
         if hasLostBallot { refuse(proposals.removeAll()) }
         if let write = output.write {
             if case .proposed = input { proposals.assignSlots(write.entries) }
@@ -487,7 +496,7 @@ final class Replica {
         if let need = output.snapshotWanted { requestsForShardServer.append(.fetchSnapshot(need)) }
         for notice in output.notices { handleNotice(notice) }
         if proposals.hasProposableCommand || reads.queue.hasReadsAwaitingSlot { timing.scheduleEndOfIteration() }
-        reads.deliverQuorumConfirmedReads()
+        confirmer.confirmReads { group.accessWithoutCopying { $0.quorumConfirmedAt } }
         return output.notices
     }
 

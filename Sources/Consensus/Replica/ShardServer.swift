@@ -1,4 +1,4 @@
-package import DecreeCommands
+import DecreeCommands
 package import DecreePaxos
 import DecreeRows
 package import DecreeShardState
@@ -50,7 +50,8 @@ package final class ShardServer: CommandExecutor {
         settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, earlierProcessesEndedBy: Instant? = nil,
         ledger: any LedgerPort, table: any TablePort,
         snapshots: any SnapshotPort, procedures: any ProcedurePort, network: any NetworkPort, timing: any TimingPort,
-        client makeClient: ClientPort.Factory, elections: ElectionLimiter = ElectionLimiter(), leases: SharedLeases? = nil, ordinal: Int = 0
+        client makeClient: ClientPort.Factory, rounds: RoundBatcher, elections: ElectionLimiter = ElectionLimiter(),
+        leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
         procedurePort = procedures
         self.settings = settings
@@ -69,8 +70,10 @@ package final class ShardServer: CommandExecutor {
                 earlierProcessesEndedBy: earlierProcessesEndedBy,
                 at: timing.now),
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
-            elections: elections, leases: leases ?? SharedLeases(process: 0))
-        shardClient = makeClient(settings, timing) { messageTransport.send($0, to: $1) }
+            elections: elections, leases: leases ?? SharedLeases(process: 0), rounds: rounds)
+        shardClient = makeClient(settings, timing) { [confirmer = replica.confirmer] in
+            messageTransport.send(confirmer.addingVote(to: $0, for: $1), to: $1)
+        }
         let publisher = KeyChangePublisher(
             replica, stalenessMax: settings.cluster.stalenessMax, table: table, messageTransport: messageTransport)
         keyChangeReporting = KeyChangeReporting(publisher, replica, shardClient: shardClient, timing: timing)
@@ -204,12 +207,12 @@ package final class ShardServer: CommandExecutor {
             clientProposals.receiveProposal(
                 from: node, session: session, sequence: sequence, previous: previous, command: command,
                 refusesScripts: keyRangeProposer?.mustScriptsAwaitKeyRange == true, keysAboutToMove: keySenders.rangesClosedToNewLocks)
-        case .query(let token, var query, let connection):
+        case .query(let token, var query, let connection, let vote):
             if case .script(let sent) = query, let procedure = procedurePort.addingScriptTexts(to: sent.procedure) {
                 query = .script(scriptWaitLimiter.addingWaitLimit(makeScriptRead(of: procedure, stepsMax: .max)))
             }
             if settings.nodesWithoutReplica.contains(node) { clientQueries.sendFeatureLevel(to: node) }
-            clientQueries.handleQuery(query, token: token, from: node, connection: connection)
+            clientQueries.handleQuery(query, token: token, from: node, connection: connection, vote: vote)
         case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes:
             shardClient.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
@@ -376,10 +379,16 @@ package final class ShardServer: CommandExecutor {
         publishFeatureLevel()
         if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader {
             replica.reads.startLocalRead(query, waitsForLocks: !query.isFromClient) { [weak self] reply in
-                // If the keys are locked, send the read to the leader, since a retry here might always find them locked again. The leader
-                // puts the read into the log, where it queues for the locks like a write.
-                guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
-                self?.forwardReadOfLockedKeys(query, of: connection, completion: completion)
+                switch reply {
+                case .outcome(.failed(.locked)):
+                    // Send the read to the leader, since a retry here might always find the keys locked again. The leader puts the read
+                    // into the log, where it queues for the locks like a write.
+                    self?.forwardReadOfLockedKeys(query, of: connection, completion: completion)
+                case .failed(.replicaTooStale) where query.isFromClient && self?.replica.status.isReadable == true:
+                    // Without a lease, a leader's last quorum is at least a round trip old, which a tight bound may not allow.
+                    self?.execute(command, isLocal: false, connection: connection, completion: completion)
+                default: completion(reply)
+                }
             }
         } else {
             shardClient.execute(command, of: connection, completion: completion)
@@ -404,13 +413,13 @@ package final class ShardServer: CommandExecutor {
         timing.scheduleEndOfIteration()
     }
 
-    /// The replica's lease, under which the node's other event loops read its table.
-    package var readLease: ReadLease { replica.readLease }
+    /// The replica's permit, under which the node's other event loops read its table.
+    package var readPermit: ReadPermit { replica.readPermit }
 
-    package func tableForLeaseReads() -> LeasedTable? { replica.tableForLeaseReads }
+    package func tableForInlineReads() -> PermittedTable? { replica.tableForInlineReads() }
 
-    package func answerInline(_ procedure: Procedure) -> Outcome? {
-        guard let point = replica.tableForLeaseReads?.readRequirements,
+    package func answerInline(_ procedure: Procedure) -> InlineAnswer? {
+        guard let permitted = replica.tableForInlineReads(), case let point = permitted.readRequirements,
             point.readTime.groupClockMilliseconds > 0
         else { return nil }
         let read = makeScriptRead(of: procedure, stepsMax: Self.inlineScriptInstructionsMax)
@@ -421,7 +430,8 @@ package final class ShardServer: CommandExecutor {
                 of: max(point.readTime.groupClockMilliseconds, replica.readHorizon.latestEntryTimeMilliseconds))
             return try? read.run(rows, machine, time).outcome
         }
-        return outcome == ScriptRead.needsLogEntry ? nil : outcome
+        guard let outcome, outcome != ScriptRead.needsLogEntry else { return nil }
+        return InlineAnswer(outcome: outcome, confirmation: permitted.confirmation)
     }
 
     private func makeScriptRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {

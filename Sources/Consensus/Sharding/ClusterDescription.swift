@@ -47,8 +47,9 @@ package struct ClusterDescription: Hashable, Sendable {
     /// The nodes on which the cluster file places replicas of a shard, ascending.
     package func nodes(of shard: ShardDescription) -> [NodeID] { shard.nodes ?? nodes.map(\.id) }
 
-    /// The read mode of a shard's group. The cluster map's group uses no read leases, since nodes poll it in their own tables.
-    package func reads(of shard: ShardDescription) -> ReadMode {
+    /// The read mode of a shard's group, or nil for the default. The cluster map's group uses no read leases, since nodes poll it in their
+    /// own tables.
+    package func reads(of shard: ShardDescription) -> ReadMode? {
         shard.id == Self.mapID && settings.reads == .everywhere ? .lease : shard.reads ?? settings.reads
     }
 }

@@ -11,7 +11,8 @@ package struct ClusterSettings: Hashable, Sendable {
     /// Whether a member that has come back without its data is replaced by an operator or automatically.
     package enum Replacement: String, Hashable, Sendable, CaseIterable { case manual, automatic }
 
-    package var reads: ReadMode = .lease
+    /// Nil if the file names no mode. Each group then has `ReadMode.byDefault` for its feature level.
+    package var reads: ReadMode?
     package var replacement: Replacement = .manual
     package var transport = Transport.udp
     package var monitoring: Monitoring = .open

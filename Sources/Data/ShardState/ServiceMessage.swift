@@ -16,7 +16,7 @@ package enum ServiceMessage: Hashable, Sendable {
     case level(UInt16)
     /// Asks the receiver to run a query. Queries with the same `connection` run in order, except that those of connection 0 run in any
     /// order. If `connection` is nil, all of the sender's queries run in order.
-    case query(token: UInt64, Query, connection: UInt64? = nil)
+    case query(token: UInt64, Query, connection: UInt64? = nil, vote: QueryVote? = nil)
     case answer(token: UInt64, Outcome)
     case queryRefused(token: UInt64, Refusal)
     /// The answer has `byteCount` bytes, which exceeds the maximum size of a message.
@@ -42,6 +42,19 @@ package enum ServiceMessage: Hashable, Sendable {
     /// Tells a subscriber which keys a command changed; nil means that any key may have changed. `number` counts up, so that the receiver
     /// can detect a lost message. An answer without changes repeats the previous number.
     indirect case changes(number: UInt64, KeyChanges?)
+}
+
+/// Sent with a query: the sender's replica followed the receiver after the query had arrived at the sender's node. Among three voters, the
+/// leader then needs no round (docs/internals/reads.md, "Rounds").
+package struct QueryVote: Hashable, Sendable {
+    /// The round of the receiver's ballot.
+    package let ballotRound: UInt64
+    package let incarnation: UInt64
+
+    package init(ballotRound: UInt64, incarnation: UInt64) {
+        self.ballotRound = ballotRound
+        self.incarnation = incarnation
+    }
 }
 
 package enum Refusal: Hashable, Sendable {

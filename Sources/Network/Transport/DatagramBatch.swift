@@ -30,7 +30,7 @@ struct DatagramBatch {
 
     mutating func append(_ message: LinkMessage) -> Bool { append { bytes, _ in bytes.writeSection(message) } }
 
-    mutating func append(_ message: NodeMessage) -> Bool { append { bytes, _ in bytes.writeSection(message) } }
+    mutating func append(_ message: NodeMessage) -> Bool { append { $0.writeSection(message, version: $1) } }
 
     private mutating func append(section write: (inout ByteBuffer, _ version: UInt8) -> Void) -> Bool {
         let frame = frameForAppending()

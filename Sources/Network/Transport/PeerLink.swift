@@ -101,14 +101,15 @@ final class PeerLink {
         }
     }
 
-    /// Sends a node-level heartbeat or its reply. Drops it until the wire version is negotiated, since the initial version has no such
-    /// message.
+    /// Sends a message for many groups. A heartbeat is dropped until the wire version is negotiated, since its fields depend on that. A round
+    /// is not, or each lost stream would hold up reads: only peers that know rounds are sent any.
     func send(_ message: NodeMessage) {
-        guard codec.hasNegotiatedVersion(of: peer) else { return }
+        let isRound = if case .round = message { true } else { false }
+        guard isRound ? isAdmitted : codec.hasNegotiatedVersion(of: peer) else { return }
         if reachability?.isReachable == true, datagramAddress != nil, batch.append(message) {
             messagesSentByDatagram += 1
         } else {
-            connection?.send { bytes, _ in bytes.writeSection(message) }
+            connection?.send { $0.writeSection(message, version: $1) }
         }
     }
 

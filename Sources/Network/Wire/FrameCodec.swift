@@ -59,10 +59,12 @@ package final class FrameCodec {
 
     // MARK: Versions
 
+    private var newestVersion: UInt8 { supportedLevel > .floor ? WireVersion.newest : WireVersion.floor }
+
     /// This node's hello, which each probe carries.
     package var hello: Hello {
         Hello(
-            newestVersion: WireVersion.newest, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shardsChecksum,
+            newestVersion: newestVersion, supportedLevel: supportedLevel, cluster: clusterIdentity, shards: shardsChecksum,
             name: nameHashes[Int(node.rawValue)], mapEpoch: mapEpoch, mapIdentity: mapIdentity, mapGenesis: mapGenesis)
     }
 
@@ -70,7 +72,7 @@ package final class FrameCodec {
     package func recordHello(_ hello: Hello, from peer: NodeID) throws(WireError) {
         try validateHello(hello, from: peer)
         peers[Int(peer.rawValue)] = Peer(
-            version: min(WireVersion.newest, max(WireVersion.floor, hello.newestVersion)), hasSaidHello: true, mapEpoch: hello.mapEpoch,
+            version: min(newestVersion, max(WireVersion.floor, hello.newestVersion)), hasSaidHello: true, mapEpoch: hello.mapEpoch,
             mapIdentity: hello.mapIdentity, mapGenesis: hello.mapGenesis, clusterIdentity: hello.cluster)
     }
 

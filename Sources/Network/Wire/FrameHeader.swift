@@ -9,15 +9,17 @@ package enum WireVersion {
     static let retired: UInt8 = 4
     /// The newest wire version that the oldest supported release (`FeatureLevel.floor`) speaks.
     static let floor: UInt8 = 5
-    package static let newest: UInt8 = 5
+    /// The version that adds rounds, a query's vote, and quiescent groups without a lease.
+    static let withRounds: UInt8 = 6
+    package static let newest: UInt8 = withRounds
 }
 
 /// The header of every frame, the same in a datagram and on a stream. Numbers are little-endian. Magic and version never move:
 ///
-///     version 3                                          version 5
+///     version 3                                          from version 5 on
 ///     offset  size                                       offset  size
 ///          0     4  magic: "DCRE"                             0     4  magic
-///          4     1  3                                         4     1  5
+///          4     1  3                                         4     1  5 or 6
 ///          5     1  flags: 0; bit 0 is kept for               5     1  flags
 ///                   authentication
 ///          6     2  sender, by its place in the               6     2  sender's number
@@ -42,7 +44,7 @@ package struct FrameHeader: Hashable, Sendable {
     /// The hash of the sender's name. Only version 3 has it.
     let senderNameHash: UInt32
     package let payloadByteCount: Int
-    /// In version 3 a checksum of the cluster's name and shards, in version 5 the cluster's identity.
+    /// In version 3 a checksum of the cluster's name and shards, from version 5 on the cluster's identity.
     let cluster: UInt64
     let checksum: UInt64
 

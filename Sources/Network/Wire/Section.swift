@@ -27,8 +27,8 @@ extension ByteBuffer {
         writeSection(message.kind.rawValue) { message.write(to: &$0) }
     }
 
-    package mutating func writeSection(_ message: NodeMessage) {
-        writeSection(message.kind.rawValue) { message.write(to: &$0) }
+    package mutating func writeSection(_ message: NodeMessage, version: UInt8) {
+        writeSection(message.kind.rawValue) { message.write(to: &$0, version: version) }
     }
 
     package mutating func writeSection(_ message: LinkMessage) {

@@ -11,7 +11,8 @@ import NIOCore
 ///     refused       session u64, sequence u64, reason u8 (1 not leader, 2 busy, 3 disk full), and for 1: leader u16, 0 if unknown
 ///     waiting       session u64, sequence u64; like level, it exists from version 5 on
 ///     level         the feature level u16
-///     query         token u64, from version 5 on an optional connection u64, then the byte form of `Query` to the section's end
+///     query         token u64, from version 5 on an optional connection u64, from version 6 on an optional vote (ballot's round u64,
+///                   incarnation u64), then the byte form of `Query` to the section's end
 ///     answer        token u64, then the byte form of `Outcome` to the section's end
 ///     queryRefused  token u64, then as in refused
 ///     snapshotWanted       at least u64, slot u64, offset u64, and from version 4 on the feature level that the sender supports u16
@@ -89,12 +90,13 @@ extension ServiceMessage {
             reason.write(to: &bytes)
         case .waiting(let session, let sequence): bytes.writeMultipleIntegers(session.rawValue, sequence, endianness: .little)
         case .level(let level): bytes.writeLittleEndian(level)
-        case .query(let token, let query, let connection):
+        case .query(let token, let query, let connection, let vote):
             bytes.writeLittleEndian(token)
             if version > WireVersion.first {
                 bytes.writeFlag(connection != nil)
                 if let connection { bytes.writeLittleEndian(connection) }
             }
+            if version >= WireVersion.withRounds { vote.writeOptional(to: &bytes) }
             bytes.writeBytes(query.bytes)
         case .answer(let token, let outcome):
             bytes.writeLittleEndian(token)
@@ -142,7 +144,8 @@ extension ServiceMessage {
             let token: UInt64 = try reader.integer()
             let hasConnection = reader.version > WireVersion.first ? try reader.flag() : false
             let connection: UInt64? = hasConnection ? try reader.integer() : nil
-            self = .query(token: token, try reader.rest("query", Query.init(bytes:)), connection: connection)
+            let vote = reader.version >= WireVersion.withRounds ? try QueryVote?.readOptional(from: &reader) : nil
+            self = .query(token: token, try reader.rest("query", Query.init(bytes:)), connection: connection, vote: vote)
         case .answer: self = .answer(token: try reader.integer(), try reader.rest("outcome", Outcome.init(bytes:)))
         case .queryRefused: self = .queryRefused(token: try reader.integer(), try Refusal(from: &reader))
         case .snapshotWanted, .logStartWanted:
@@ -175,6 +178,12 @@ extension ServiceMessage {
             self = .changes(number: number, try reader.remaining == 0 ? nil : reader.rest("changes", KeyChanges.init(bytes:)))
         }
     }
+}
+
+extension QueryVote: WireCoded {
+    func write(to bytes: inout ByteBuffer) { bytes.writeMultipleIntegers(ballotRound, incarnation, endianness: .little) }
+
+    init(from reader: inout BodyReader) throws(WireError) { self.init(ballotRound: try reader.number(), incarnation: try reader.integer()) }
 }
 
 extension Refusal: WireCoded {

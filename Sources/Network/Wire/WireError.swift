@@ -30,7 +30,7 @@ package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .notOurs: "not a frame of this protocol"
         case .version(let theirs):
-            "protocol version \(theirs), where this node speaks versions \(WireVersion.first) and \(WireVersion.newest)"
+            "protocol version \(theirs), where this node speaks versions \(WireVersion.first), \(WireVersion.floor) and \(WireVersion.newest)"
         case .flags(let flags): "flags \(flags), which this version does not know"
         case .foreignCluster: "a frame of another cluster, or of a node whose cluster file has other shards or keys"
         case .unknownSender(let node): "sender \(node) is not another node of this cluster"

@@ -21,7 +21,7 @@ extension ClusterFile {
 
     static func settings(from fields: inout YAMLFields) throws(ConfigurationProblem) -> ClusterSettings {
         var settings = ClusterSettings()
-        if let reads = try fields.choice("reads", of: ReadMode.self) { settings.reads = reads }
+        settings.reads = try fields.choice("reads", of: ReadMode.self)
         if let transport = try fields.choice("transport", of: ClusterSettings.Transport.self) { settings.transport = transport }
         if let monitoring = try fields.choice("monitoring", of: ClusterSettings.Monitoring.self) { settings.monitoring = monitoring }
         if let mode = try fields.choice("replace", of: ClusterSettings.Replacement.self) { settings.replacement = mode }

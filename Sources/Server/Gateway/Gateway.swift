@@ -87,7 +87,7 @@ package final class Gateway: LoopMember {
         self.service = service
         eventLoop = loop.eventLoop
         settings = shared.settings
-        readConsistencyName = shared.settings.reads.rawValue
+        readConsistencyName = (shared.settings.reads ?? .byDefault()).rawValue
         limits = shared.limits
         options = shared.options.withLock { $0 }
         parser = CommandParser(settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)

@@ -1,4 +1,4 @@
-package import DecreeCommands
+import DecreeCommands
 package import DecreeReplica
 package import DecreeRows
 package import DecreeShardState
@@ -13,12 +13,12 @@ package protocol CommandService: AnyObject {
         -> Int?
     /// Executes consecutive reads, or consecutive writes, of one pipeline. No command overtakes an earlier one in a shard that both use.
     func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
-    /// Checks whether this node holds a lease that lets it read the key's shard locally, and caches the result in `checked`. Does nothing
+    /// Checks whether this node has a `ReadPermit` to read the key's shard locally, and caches the result in `checked`. Does nothing
     /// if `checked` already holds the result for that shard. Sets `checked` to nil if no shard owns the key.
-    func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?)
+    func updateCachedPermitCheck(of key: Key, _ checked: inout CachedPermitCheck?)
     /// Answers a short read-only script or transaction synchronously, and also returns its shard's index in the cluster's list of shards.
     /// Returns nil if it has to take the normal, asynchronous path (see `CommandExecutor`).
-    func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
+    func answerInline(_ procedure: Procedure) -> (answer: InlineAnswer, shard: Int)?
     /// Carries out an operator's request. `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     func clientAddress(ofNode name: String) -> Address?
@@ -41,8 +41,8 @@ package protocol CommandService: AnyObject {
 }
 
 extension CommandService {
-    package func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?) {}
-    package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
+    package func updateCachedPermitCheck(of key: Key, _ checked: inout CachedPermitCheck?) {}
+    package func answerInline(_ procedure: Procedure) -> (answer: InlineAnswer, shard: Int)? { nil }
     package var transactionCounts: CrossShardTransactionCounts { CrossShardTransactionCounts() }
     package var waitingCommands: [WaitingCommand] { [] }
     package func resetStatistics() {}

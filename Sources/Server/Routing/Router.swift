@@ -1,4 +1,4 @@
-package import DecreeCommands
+import DecreeCommands
 import DecreeInvariants
 package import DecreePaxos
 package import DecreeReplica
@@ -211,16 +211,16 @@ package final class Router: CommandService {
 
     package func hasLocalTable(for key: [UInt8]) -> Bool { executorIndex(of: key).map { keyRangeExecutors[$0].hasLocalTable } ?? false }
 
-    package func updateCachedLeaseCheck(of key: Key, _ checked: inout CachedLeaseCheck?) {
+    package func updateCachedPermitCheck(of key: Key, _ checked: inout CachedPermitCheck?) {
         guard let ordinal = keyToShardMap.ordinal(of: key) else { return checked = nil }
         let lane = keyRoutes.executorIndex(of: key, ownerOrdinal: ordinal)
         if checked?.routerExecutorIndex != lane {
-            checked = CachedLeaseCheck(
-                routerExecutorIndex: lane, shardOrdinal: ordinal, leasedLocalTable: keyRangeExecutors[lane].tableForLeaseReads())
+            checked = CachedPermitCheck(
+                routerExecutorIndex: lane, shardOrdinal: ordinal, localTable: keyRangeExecutors[lane].tableForInlineReads())
         }
     }
 
-    package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? {
+    package func answerInline(_ procedure: Procedure) -> (answer: InlineAnswer, shard: Int)? {
         guard let key = procedure.keys.first, procedure.keys.count == 1 || shardPlacement(of: procedure.keys) == .oneShard,
             let ordinal = keyToShardMap.ordinal(of: key)
         else { return nil }

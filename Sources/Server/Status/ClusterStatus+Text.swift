@@ -25,11 +25,11 @@ extension ClusterStatus {
         return lines + [""]
     }
 
-    /// The shard's `reads`, unless that is the default. Where nodes disagree, the leader's setting counts.
+    /// The shard's read mode. Where nodes disagree, the leader's counts.
     package func readModeText(of shard: String) -> String? {
         let view: StatusDocument.Shard? =
             leader(of: shard).flatMap { replica(of: shard, on: $0) } ?? shardsOfNewestMap.first { $0.name == shard }
-        return view?.nonDefaultReads.map { "reads: \($0)" }
+        return view?.reads.map { "reads: \($0)" }
     }
 
     private func isLearner(_ node: String, _ shard: StatusDocument.Shard) -> Bool {

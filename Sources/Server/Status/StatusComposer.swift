@@ -36,7 +36,9 @@ package struct StatusComposer {
             let group = group(shard)
             var view = group.report.map { status(shard, $0) } ?? status(shard, leader: group.remoteLeader)
             view.nodes = cluster.nodes(of: shard).map(name)
-            view.reads = cluster.reads(of: shard).rawValue
+            // The default depends on the group's feature level, which a new replica does not know yet.
+            let own = group.report.flatMap { $0.featureLevel >= .floor ? $0.readMode : nil }
+            view.reads = (own ?? cluster.reads(of: shard) ?? .byDefault()).rawValue
             view.fileBytes = group.fileBytes
             view.clockLeadMilliseconds = group.report?.millisecondsAheadOfWallClock
             return view

@@ -166,7 +166,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var unsyncedMilliseconds: Int?
         /// Set while the table stalls: how long an entry or a read has been outstanding without progress.
         package var tableStallMilliseconds: Int?
-        /// `lease`, `quorum` or `everywhere`, as this node's cluster file has it for the shard. Nil before release 0.4.0.
+        /// `lease`, `quorum` or `everywhere`, as this node uses it for the shard. Nil before release 0.4.0.
         package var reads: String?
         /// Whether this follower answers linearizable reads. Nil without a replica, and before release 0.4.0.
         package var holdsReadLease: Bool?
@@ -322,8 +322,6 @@ extension StatusDocument.Shard {
     package static let noReplicaRole = "none"
 
     package var hasReplica: Bool { role != Self.noReplicaRole }
-    /// The shard's `reads` setting, or nil if it is the default.
-    package var nonDefaultReads: String? { reads == ReadMode.lease.rawValue ? nil : reads }
     package var hasKeys: Bool { hasReplica && isWitness != true }
 
     /// Whether `node` has lost its replica of this group: its current `replica` is bootstrapping, and the group lists an earlier one.

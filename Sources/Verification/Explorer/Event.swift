@@ -15,8 +15,8 @@ enum Event: Hashable, Sendable {
     case ledgerRead
     /// A read arrives. By then, the table of some replica has applied the slots up to `required`.
     case readBegins(required: Int)
-    /// The table has answered the read.
-    case tableAnswers
+    /// The leader asks a quorum to confirm the read: in a round, or with heartbeats below the level of rounds.
+    case confirmationBegins
     case handover
     /// The stream to the replica's leader closes, although that leader may still be running.
     case streamCloses

@@ -6,6 +6,8 @@ enum Goal: String, Sendable {
     case earlyChoice = "an early choice"
     case waitingRead = "a read that waits for an open slot"
     case holderRead = "a read at a holder"
+    case roundRead = "a read that a round confirms"
+    case quiescentRoundRead = "a read that a round confirms in a quiescent group"
     case admission = "a new read lease"
     case leaseAfterRestart = "a read lease after a restart"
     case nodeRenewal = "a read lease that the nodes renew"
@@ -22,6 +24,8 @@ enum Goal: String, Sendable {
         case .earlyChoice: if case .mark? = turn.received?.envelope?.message { return hasChosen } else { return false }
         case .waitingRead: return after.read?.needs ?? .none > after.group.chosenUpTo
         case .holderRead: return follows && turn.served != nil
+        case .roundRead: if case .node(.round, _, _)? = turn.received { return turn.served != nil } else { return false }
+        case .quiescentRoundRead: return after.group.status.isQuiescent && Goal.roundRead.isReached(by: turn, event, from: before)
         case .admission: return follows && before.readsUntil == .zero && after.readsUntil > .zero
         case .leaseAfterRestart: return follows && after.restarts > 0 && after.readsUntil > .zero
         case .nodeRenewal: if case .node? = turn.received { return follows && after.readsUntil > before.readsUntil } else { return false }

@@ -34,6 +34,9 @@ enum Packet: Hashable {
         case .node(.reply(let message), _, _):
             "node heartbeat reply(\(message.groups.contains(0) ? "granted" : "not granted"), "
                 + "of \(message.sentAt.instant.nanoseconds / Scenario.unit))"
+        case .node(.round(.request(let round, _)), _, _): "round \(round.number)"
+        case .node(.round(.reply(let round, let votes)), _, _):
+            "reply to round \(round.number)(\(votes.first?.vote.map { "for \($0.ballot)" } ?? "no vote"))"
         }
     }
 }

@@ -5,6 +5,7 @@ struct ReplicaState: Hashable {
     var group: Group
     /// Nil where no group becomes quiescent.
     var leases: NodeLeases?
+    var rounds: ReadRounds
     var ledger = DurableLedger()
     /// The writes that the core has issued and that are not synced yet, in order. They are numbered from the last synced write.
     var pending: [LedgerWrite] = []
@@ -52,14 +53,19 @@ struct ReplicaState: Hashable {
         let required: Slot
         /// The table's applied index when it was read. Nil until then.
         var seen: Slot?
-        /// The table has answered without a valid lease, so a quorum is being asked.
+        /// The quorum at the read's arrival. Nil if a lease held then, or once a quorum has confirmed the read.
+        var awaitedQuorum: ReadQuorum?
+        /// Whether that quorum has been asked.
         var isConfirming = false
     }
 
     init(group: Group, leases: NodeLeases?) {
         self.group = group
         self.leases = leases
+        rounds = Self.rounds(of: group)
     }
+
+    static func rounds(of group: Group) -> ReadRounds { ReadRounds(process: group.identity.boot.rawValue, settings: group.settings) }
 
     var restarts: Int { Int(group.identity.boot.rawValue) - 1 }
     var table: Slot { group.appliedUpTo }

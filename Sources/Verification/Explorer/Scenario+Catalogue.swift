@@ -7,7 +7,7 @@ extension Scenario {
         + [lease, leaseRestart, changingLeases, closedStream, quorumReads, newLeaderReads, handover] + [
             nodeLease, nodeLeaseLapse, nodeLeaseRestart, nodeLeaseAgain,
         ]
-        + [fewerMembers, newMembers, witness, floor] + withMarks + withReadLeases
+        + [fewerMembers, newMembers, witness, floor] + withRounds + withMarks + withReadLeases
 
     package static func named(_ name: String) -> Scenario? { all.first { $0.name == name } }
 
@@ -114,7 +114,7 @@ extension Scenario {
         losesRefusals: true, goals: [.newLeader], opening: [.prepare([0])] + shortLease + [.happens(.streamCloses, at: 2)])
 
     static let quorumReads = Scenario(
-        name: "quorum-reads", summary: "no leases: n1 leads and is read, n2 stands at any time",
+        name: "quorum-reads", summary: "no leases, and no rounds yet: n1 leads and is read, n2 stands at any time",
         timeOutsMax: [0, 1, 0], commandsMax: nobody, readsMax: [1, 0, 0], disks: quick, times: 1...2, losesRefusals: true,
         opening: leading)
 

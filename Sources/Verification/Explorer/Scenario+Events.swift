@@ -9,7 +9,7 @@ extension Scenario {
             events += (fewest...state.pending.count).map { Event.sync($0) }
         }
         if !state.ledgerReads.isEmpty { events.append(.ledgerRead) }
-        if let read = state.read, read.seen != nil, !read.isConfirming { events.append(.tableAnswers) }
+        if let read = state.read, read.awaitedQuorum != nil, !read.isConfirming { events.append(.confirmationBegins) }
         if state.group.leads != nil {
             if Int(state.heartbeats) < heartbeatsMax[node] { events.append(.heartbeat) }
             if state.group.status.isQuiescent { events.append(.nodeHeartbeat) }

@@ -9,7 +9,7 @@ extension Scenario {
         let slow = zip(members, disks).filter { $0.1 != .immediate }.map { "\($0.0)" }
         if !slow.isEmpty { parts.append("syncs take time at \(slow.joined(separator: ", "))") }
         if times.count > 1 { parts.append("\(times.count) units of time") }
-        parts.append(hasReadLeases ? "read leases" : settings.usesLeases ? "leases" : "no leases")
+        parts.append(hasReadLeases ? "read leases" : settings.reads == .quorum ? "no leases" : "leases")
         if !deaf.isEmpty { parts.append("nothing reaches \(deaf.map { "\(members[$0])" }.joined(separator: ", "))") }
         if losesRefusals { parts.append("refusals are lost") }
         if losesHeartbeats { parts.append("new heartbeats are lost") }

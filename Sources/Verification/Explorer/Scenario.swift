@@ -146,6 +146,12 @@ extension Settings {
         return settings
     }
 
+    var withoutLeases: Settings {
+        var settings = self
+        settings.reads = .quorum
+        return settings
+    }
+
     func with(alpha: Int) -> Settings {
         var settings = self
         settings.alpha = alpha

@@ -12,7 +12,7 @@ extension Event {
             return "crashes and starts again (\(kept) writes were on disk\(keepsTable ? "" : ", the table was not"))"
         case .ledgerRead: return "has read its ledger for a peer"
         case .readBegins(let required): return "is asked to read (slot \(required) was applied somewhere)"
-        case .tableAnswers: return "has read its table"
+        case .confirmationBegins: return "asks a quorum to confirm the read"
         case .streamCloses: return "loses the stream to its leader"
         case .handover: return "shall give leadership away"
         case .membersWanted: return "is asked for the next members"

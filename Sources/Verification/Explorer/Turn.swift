@@ -42,7 +42,7 @@ struct Turn {
             let rows = state.ledger.rows(from: request.from, through: request.through)
             try step(.ledgerRead(request, LedgerReadResult(entries: rows, compactedUpTo: .none)))
         case .readBegins(let required): try beginRead(required)
-        case .tableAnswers: try tableAnswers()
+        case .confirmationBegins: try beginConfirmation()
         case .handover:
             state.handovers += 1
             try step(.handoverWanted)
@@ -56,6 +56,7 @@ struct Turn {
             case .group(let envelope):
                 handle(envelope.message)
                 try step(.received(envelope))
+            case .node(.round(let message), let sender, _): handle(message, from: sender)
             case .node(let message, let sender, _): send(state.leases?.received(message, from: sender, at: now))
             case nil: break
             }
@@ -150,6 +151,7 @@ struct Turn {
         guard state.group.promised >= state.ledger.promise else {
             throw Violation(property: "a later life has forgotten the promise of \(state.ledger.promise)")
         }
+        state.rounds = ReplicaState.rounds(of: state.group)
         state.handed = table
         // A peer that never restarts is introduced immediately. Messages to and from it are the same as before it sent anything.
         for node in 0..<Scenario.nodeCount where scenario.members[node] != old.node && scenario.restartsMax[node] == 0 {
@@ -164,38 +166,49 @@ struct Turn {
 
 extension Turn {
     private mutating func beginRead(_ required: Int) throws(Violation) {
-        // A holder checks its lease when the read arrives, and a leader when the table has answered.
-        guard let ballot = state.group.status.ballotForReads, state.group.leads != nil || now < state.readsUntil else { return }
+        let holdsLease = now < state.readsUntil
+        guard let ballot = state.group.status.ballotForReads, state.group.leads != nil || holdsLease else { return }
         state.reads += 1
-        // Many events share one unit of time. A message sent earlier in that unit must not count as sent after the read arrived.
         state.read = ReplicaState.Read(
-            ballot: ballot, arrivedAt: now + TimeSpan(nanoseconds: 1), needs: state.group.horizon, required: Slot(UInt64(required)))
+            ballot: ballot, arrivedAt: now, needs: state.group.horizon, required: Slot(UInt64(required)),
+            awaitedQuorum: holdsLease ? nil : state.group.readQuorum)
         settleRead()
     }
 
-    private mutating func tableAnswers() throws(Violation) {
-        guard let read = state.read else { return }
-        if let leases = state.leases { leases.update(&state.group) }
-        if state.group.leads == read.ballot, state.group.leaseHolds(at: now) { return serve(read) }
+    private mutating func beginConfirmation() throws(Violation) {
+        guard let quorum = state.read?.awaitedQuorum else { return }
         state.read?.isConfirming = true
-        try step(.leadershipCheckWanted)
-    }
-
-    private mutating func settleRead() {
-        guard var read = state.read else { return }
-        if read.isConfirming || read.seen == nil, state.group.status.ballotForReads != read.ballot {
-            state.read = nil
-        } else if read.seen == nil, state.handed >= read.needs {
-            read.seen = state.handed
-            if state.group.leads == nil { serve(read) } else { state.read = read }
-        } else if read.isConfirming, let quorumConfirmedAt = state.group.quorumConfirmedAt, quorumConfirmedAt >= read.arrivedAt {
-            serve(read)
+        guard state.group.level.hasRounds else { return try step(.leadershipCheckWanted) }
+        for (message, receiver) in state.rounds.begin(for: [ShardQuorum(shard: Self.shard, quorum: quorum)], at: now).messages {
+            packets.append(.node(.round(message), from: state.group.identity.node, to: receiver))
         }
     }
 
-    private mutating func serve(_ read: ReplicaState.Read) {
-        served = read
-        state.read = nil
+    private static let shard = ShardID(rawValue: 1)
+
+    private mutating func handle(_ message: RoundMessage, from sender: NodeID) {
+        switch message {
+        case .request(let round, _):
+            let votes = [ShardVote(shard: Self.shard, vote: state.group.status.readVote)]
+            packets.append(.node(.round(.reply(round, votes: votes)), from: state.group.identity.node, to: sender))
+        case .reply(let round, let votes):
+            // A replica has one read at a time, so that read waits for the last round.
+            let results = state.rounds.received(votes, in: round, from: sender, at: now).results
+            guard state.read?.isConfirming == true, results.contains(where: { $0.round >= state.rounds.lastRound }) else { return }
+            state.read?.awaitedQuorum = nil
+            settleRead()
+        }
+    }
+
+    /// Reads the table as early as possible, and answers once the read is confirmed. A round's quorum may be outdated by then.
+    private mutating func settleRead() {
+        guard var read = state.read.take(), state.group.status.ballotForReads == read.ballot else { return }
+        if read.seen == nil, state.handed >= read.needs { read.seen = state.handed }
+        if read.isConfirming, !state.group.level.hasRounds, let quorum = read.awaitedQuorum {
+            guard quorum == state.group.readQuorum else { return }
+            if state.group.quorumConfirmedAt ?? .zero > read.arrivedAt { read.awaitedQuorum = nil }
+        }
+        if read.seen != nil, read.awaitedQuorum == nil { served = read } else { state.read = read }
     }
 }
 
@@ -240,9 +253,13 @@ extension NodeMessage {
     fileprivate var withoutProbes: NodeMessage {
         switch self {
         case .heartbeat(let message):
-            .heartbeat(NodeHeartbeat(sentAt: message.sentAt, lease: message.lease, groups: message.groups, echoedProbe: nil))
+            .heartbeat(
+                NodeHeartbeat(
+                    sentAt: message.sentAt, lease: message.lease, groups: message.groups, echoedProbe: nil,
+                    withoutLease: message.withoutLease.map { GroupsWithoutLease(groups: $0.groups, echoedProbe: nil) }))
         case .reply(let message):
             .reply(NodeHeartbeatReply(sentAt: message.sentAt, groups: message.groups, probe: ProcessTime(process: 0, instant: .zero)))
+        case .round: self
         }
     }
 }

@@ -39,6 +39,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case clockJump = "wall clock jumps"
     case clockRate = "clock rate changed"
     case clockBeyondBound = "clock beyond the bound"
+    case wildClock = "clock stopped, jumping or at any rate"
+    case frozenMachine = "machine frozen with its clocks"
     case handover = "leadership given away"
     case contestedLease = "lease contested"
     case absence = "node away during a replacement"
@@ -50,7 +52,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
 
     /// All kinds, except those that only specially selected runs inject.
     package static let usual = allCases.filter {
-        ![.absence, .lostReplies, .lostWrite, .misdirectedWrite].contains($0) && $0.category != .holder
+        ![.absence, .lostReplies, .lostWrite, .misdirectedWrite, .wildClock, .frozenMachine].contains($0) && $0.category != .holder
     }
 
     /// The faults that need nothing but a `VirtualNetwork`.
@@ -78,7 +80,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
         case .flippedLedger, .flippedLedgerLog, .flippedTable, .flippedTableLog, .flippedSnapshot, .lostTable, .wrongRow, .lostLedger,
             .rolledBack, .absence, .lostWrite, .misdirectedWrite:
             .rest
-        case .clockJump, .clockRate, .clockBeyondBound: .clock
+        case .clockJump, .clockRate, .clockBeyondBound, .wildClock, .frozenMachine: .clock
         case .handover, .contestedLease: .leadership
         case .holderWithoutEntries, .holderCut, .holderCutAtHandover, .holderCutAtRestart, .holderCutWithLeader: .holder
         }

@@ -25,6 +25,9 @@ package final class NodeClock {
         self.rate = rate
     }
 
+    /// Skips ahead, as `CLOCK_BOOTTIME` does when a hypervisor corrects it.
+    package func jump(by span: TimeSpan) { total += span.nanoseconds }
+
     /// Simulates a frozen machine: the clock has not advanced since `earlier`.
     package func forget(since earlier: Instant, at now: Instant) {
         total = total(at: earlier)

@@ -28,7 +28,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
         case limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls, witnesses
         case maps
         case plan = 17, programs, wholeNode, merges, readLeases, readSwitches, readModes, holderFaults
-        case replacement = 26, badPages
+        case replacement = 26, badPages, namedQuorumReads, wildClocks
     }
 
     package mutating func next() -> UInt64 { numbers.next() }

@@ -10,6 +10,11 @@ final class Life: TimingPort {
     unowned let world: World
     let boot: UInt64
     private(set) var server: ShardServer!
+    private let roles = PublishedRoles()
+    private lazy var rounds: RoundExchange = .init(
+        process: boot, roles: roles, now: { [unowned self] in now },
+        wake: { [unowned self] in after(max($0 - now, .milliseconds(1))) { [unowned self] in rounds.timerFired() } },
+        send: { [unowned self] in send($0, to: $1) })
     private(set) var isOver = false
     private var isPaused = false
     private var backlog: [() -> Void] = []
@@ -30,7 +35,10 @@ final class Life: TimingPort {
             settings: ShardServer.Settings(
                 shard: world.shard, localNode: machine.node, clusterNodes: world.nodes, cluster: world.cluster, limits: world.limits),
             recovered: recovered, appliedUpTo: machine.disk.table.appliedUpTo, ledger: SimulatedLedger(life: self), table: table,
-            snapshots: NoSnapshots(), procedures: QuickScripts(), network: self, timing: self, client: ShardClients.init)
+            snapshots: NoSnapshots(), procedures: QuickScripts(), network: self, timing: self, client: ShardClients.init,
+            rounds: RoundBatcher(
+                roles: roles, runAtEndOfIteration: { [unowned self] in after(world.random.span(1...30), $0) },
+                beginRound: { [unowned self] in rounds.begin(for: $0, completion: $1) }))
         server.onEvent = { [unowned self] in if case .notice(let notice) = $0 { world.note("\(machine.node) \(notice)") } }
     }
 
@@ -117,6 +125,13 @@ extension Life: NetworkPort {
     func send(_ envelope: Envelope, shard: ShardID) {
         world.network.sendDatagram(Link(from: machine.node, to: envelope.to.node)) { [receiver = world.machine(envelope.to.node)] in
             if let life = receiver.life { life.perform { life.server.received(envelope) } }
+        }
+    }
+
+    fileprivate func send(_ message: RoundMessage, to node: NodeID) {
+        world.roundMessageCount += 1
+        world.network.sendDatagram(Link(from: machine.node, to: node)) { [sender = machine.node, receiver = world.machine(node)] in
+            if let life = receiver.life { life.perform { life.rounds.received(message, from: sender) } }
         }
     }
 

@@ -22,6 +22,7 @@ final class World {
     let network: VirtualNetwork
     /// Selects messages that a scenario loses on purpose.
     var isLost: (ServiceMessage, NodeID, NodeID) -> Bool = { _, _, _ in false }
+    var roundMessageCount = 0
     var truth = ChosenLog()
     let history = History()
     /// Applies to processes that start from now on.

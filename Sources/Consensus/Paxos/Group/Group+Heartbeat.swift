@@ -38,7 +38,7 @@ extension Group {
         Int64(min(1 + (log.largeEntryByteCount + byteCount) / Settings.largeEntryBytesMin, 10))
     }
 
-    /// Immediately asks a quorum to confirm leadership for a waiting read, unless a heartbeat has just been sent.
+    /// Sends heartbeats now, unless some have just been sent. Their replies renew a lapsed lease, and advance `quorumConfirmedAt`.
     mutating func confirmLeadership(_ now: Instant, _ output: inout Output) {
         if let end = leaseEnd, end <= now { leadership?.leaseDurations.recordLapse(at: end) }
         if let sentAt = leadership?.lastHeartbeatTime, sentAt < now { sendHeartbeats(now, &output) }
@@ -73,7 +73,7 @@ extension Group {
             offer != nil || hasManyActiveLeaders || settings.timeoutBackoffFactor > 1
             || settings.reads == .everywhere && otherVotesNeeded > 1
         let wanted: TimeSpan =
-            !settings.usesLeases
+            !usesLeases
             ? .zero : isFull ? settings.lease : current.leaseDurations.shortestSufficientDuration(interval: interval, settings)
         let lease =
             leadership?.leaseDurations.recordRequestedDuration(for: wanted, at: now, lastAskedAt: current.lastHeartbeatTime, settings)

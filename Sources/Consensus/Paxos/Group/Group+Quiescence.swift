@@ -4,7 +4,7 @@ enum Quiescence: Hashable, Sendable {
     case follows(NodeID, HeartbeatGroupID)
 }
 
-/// Quiescence: an idle group stops its own heartbeats, and `NodeLeases` renews its lease (docs/internals/quiescence.md).
+/// Quiescence: an idle group stops its own heartbeats, and `NodeLeases` sends them for it (docs/internals/quiescence.md).
 extension Group {
     /// Ends quiescence, so that the usual deadlines apply again.
     mutating func endQuiescence() {
@@ -50,7 +50,8 @@ extension Group {
         guard let leadership, leadership.isReadyAndNotHandingOver, appliedUpTo == leadership.lastProposedSlot,
             durability.unsyncedSince == nil,
             hasFreeSpace,
-            leadership.hasSentNoEntries(for: settings.quiescenceThreshold, at: now), isLeaseRecent(now), !isConfigurationPending,
+            leadership.hasSentNoEntries(for: settings.quiescenceThreshold, at: now), mayRelyOnSharedHeartbeats(now),
+            !isConfigurationPending,
             now >= membershipRequest?.expiresAt ?? now, nextFeatureLevel(now) == nil
         else { return false }
         return leadership.followers.allSatisfy { follower in
@@ -65,7 +66,9 @@ extension Group {
         }
     }
 
-    private func isLeaseRecent(_ now: Instant) -> Bool { leaseHolds(at: now - settings.backoffExtraTime) }
+    private func mayRelyOnSharedHeartbeats(_ now: Instant) -> Bool {
+        (usesLeases || level.hasRounds) && hasRecentQuorum(at: now - settings.backoffExtraTime)
+    }
 
     /// Whether the follower is silent, in which case quiescence does not wait for it. When it returns, it introduces itself or asks for
     /// votes, which wakes the group.

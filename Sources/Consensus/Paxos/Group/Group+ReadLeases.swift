@@ -3,9 +3,9 @@ extension Group {
     /// The followers that hold read leases, ascending. Every write waits for their acknowledgements.
     package var leaseHolders: [NodeID] { leadership?.leaseHolders ?? [] }
 
-    mutating func setReadMode(_ reads: ReadMode) {
-        if reads == .quorum { acceptor.readLease = nil }
+    mutating func setReadMode(_ reads: ReadMode?) {
         settings.reads = reads
+        if !usesLeases { acceptor.readLease = nil }
     }
 
     // MARK: The leader
@@ -63,7 +63,7 @@ extension Group {
 
     mutating func handle(_ message: ReadGrant, in envelope: Envelope, _ now: Instant) {
         guard message.ballot == promised, message.ballot == acceptor.ballot, message.ballot.node == envelope.from.node else { return }
-        guard settings.usesLeases, message.probe <= now, message.probe >= tableFreshness.ignoresProbesBefore ?? message.probe else {
+        guard usesLeases, message.probe <= now, message.probe >= tableFreshness.ignoresProbesBefore ?? message.probe else {
             return
         }
         guard envelope.configuration == configuration?.number, !isChangeInFlight else { return }

@@ -53,7 +53,8 @@ extension Group {
             leads: leads, leader: isMember ? leader : nil, isCandidate: candidacy != nil, isQuiescent: quiescence != nil, stage: stage,
             isMember: isMember, hasReplayedLog: applyProgress.hasReplayedLog, isReadable: isReadable, refusesWrites: refusesWrites,
             level: isMember ? level : max(level, bootstrap.lowestMemberLevel), initialFeatureLevel: chosen.initialFeatureLevel,
-            chosenUpTo: chosenUpTo, horizon: horizon, ballotForReads: ballotForReads, mayClientsAwaitApply: mayClientsAwaitApply,
+            chosenUpTo: chosenUpTo, horizon: horizon, ballotForReads: ballotForReads, readMode: readMode, readVote: readVote,
+            openConfigurations: leads == nil ? nil : chosen.activeConfigurations.indices, mayClientsAwaitApply: mayClientsAwaitApply,
             hasUnchosenProposals: hasUnchosenProposals,
             awaitsOwnWrite: ownVoteCompletesQuorum || leadership?.hasUnsentMarks == true, hasApplyBacklog: hasApplyBacklog,
             hasUnsavedChosenIndex: durability.chosenIndexUnsavedSince != nil,
@@ -111,8 +112,20 @@ extension Group {
     /// lead, or no quorum has answered yet.
     package var quorumConfirmedAt: Instant? { latestTimeReachedByQuorum { $0.echoedSendTime } }
 
-    /// When the leader's lease ends. Nil if this replica has none.
-    var leaseEnd: Instant? { settings.usesLeases ? latestTimeReachedByQuorum { $0.grantedLeaseEnd } : nil }
+    var readMode: ReadMode { settings.reads ?? .byDefault(at: level) }
+    var usesLeases: Bool { readMode != .quorum }
+
+    /// When the leader's lease ends. Nil if this replica has none. A group's only voter has an endless lease in every mode: nobody else can
+    /// be elected, whatever the clocks do.
+    var leaseEnd: Instant? {
+        let end = latestTimeReachedByQuorum { $0.grantedLeaseEnd }
+        return usesLeases || end == .distantFuture ? end : nil
+    }
+
+    /// Whether this leader holds its lease, or would hold one if its mode had leases.
+    package func hasRecentQuorum(at now: Instant) -> Bool {
+        usesLeases ? leaseHolds(at: now) : quorumConfirmedAt.map { $0 > now - settings.lease } ?? false
+    }
 
     /// Takes a time from each follower with `moment`, and returns the latest time that enough of them have reached to form a quorum with
     /// this leader.

@@ -1,5 +1,5 @@
-/// The leases of a node's quiescent groups. One shared heartbeat to each peer renews them all, without a step of any group
-/// (docs/internals/quiescence.md).
+/// A node's quiescent groups. One shared heartbeat to each peer keeps their leaders in office and renews their leases, without a step of
+/// any group (docs/internals/quiescence.md).
 ///
 /// The driver calls `remove` before each step of a quiescent group, and `add` after each step that leaves it quiescent. So a group
 /// knows every lease that was granted on its behalf before it decides anything.
@@ -15,13 +15,43 @@ package struct NodeLeases: Hashable, Sendable {
         let since: Instant
         /// How many followers make a quorum with the leader.
         let followersForQuorum: Int
+        let usesLease: Bool
         var followers: [LeaseGrantor]
 
-        /// When the lease ends. It is zero without the grants of a quorum.
-        var leaseEnd: Instant {
+        /// Until when this node has certainly led: the end of its lease, or else the last heartbeat that a quorum has answered. It is zero
+        /// without a quorum.
+        var ledUntil: Instant {
             guard followersForQuorum > 0 else { return .distantFuture }
-            let ends = followers.lazy.map(\.grantedLeaseEnd)
-            return ends.filter { end in ends.count { $0 >= end } >= followersForQuorum }.max() ?? .zero
+            let times = followers.lazy.map { usesLease ? $0.grantedLeaseEnd : $0.echoedSendTime }
+            return times.filter { time in times.count { $0 >= time } >= followersForQuorum }.max() ?? .zero
+        }
+    }
+
+    /// The groups of one kind, with or without a lease, that the next heartbeats name.
+    private struct NamedGroups {
+        var byPeer: [NodeID: GroupBitSet] = [:]
+        /// Until when this node has certainly led all of them.
+        var ledUntil = Instant.distantFuture
+
+        mutating func add(_ number: UInt16, _ group: LedGroup, ledUntil end: Instant) {
+            ledUntil = min(ledUntil, end)
+            for follower in group.followers { byPeer[follower.node, default: GroupBitSet()].insert(number) }
+        }
+    }
+
+    /// For each peer, a clock reading (probe) that is too recent to be echoed yet. A newer reading does not replace it: otherwise the
+    /// stored one might always be too recent.
+    private struct WaitingProbes: Hashable, Sendable {
+        private var probes: [NodeID: PeerClockReading] = [:]
+
+        /// Returns the peer's probe for the next heartbeat to echo. It must have arrived before `ledUntil`.
+        mutating func takeProbeToEcho(of node: NodeID, newest: PeerClockReading?, ledUntil: Instant) -> ProcessTime? {
+            guard let newest else { return nil }
+            let waiting = probes.removeValue(forKey: node) ?? newest
+            if newest.arrivedAt < ledUntil { return newest.time }
+            let isConfirmed = waiting.arrivedAt < ledUntil
+            probes[node] = isConfirmed ? newest : waiting
+            return isConfirmed ? waiting.time : nil
         }
     }
 
@@ -57,9 +87,8 @@ package struct NodeLeases: Hashable, Sendable {
     private var ledGroups: [UInt16: LedGroup] = [:]
     private var followedGroups: [UInt16: FollowedGroup] = [:]
     private var newestProbes: [NodeID: PeerClockReading] = [:]
-    /// For each peer, a clock reading that can be echoed only after expired leases are renewed. A newer reading does not replace it:
-    /// otherwise the stored one might always be too recent to echo.
-    private var probesAwaitingLease: [NodeID: PeerClockReading] = [:]
+    private var probesAwaitingLease = WaitingProbes()
+    private var probesAwaitingQuorum = WaitingProbes()
     /// No lease is trusted before this moment, since it may predate a pause of the machine.
     private var trustsLeasesFrom = Instant.zero
 
@@ -90,7 +119,8 @@ package struct NodeLeases: Hashable, Sendable {
                     readLeaseEnd: peer.readLeaseState.endsAt)
             }
             ledGroups[number] = LedGroup(
-                since: since, followersForQuorum: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
+                since: since, followersForQuorum: configuration.quorum - (group.isVoter ? 1 : 0), usesLease: group.usesLeases,
+                followers: followers)
         case .follows(let leader, let heartbeatID):
             followedGroups[number] = FollowedGroup(
                 leader: leader, heartbeatID: heartbeatID, lastContactAt: group.electionTimer.lastContactAt,
@@ -134,18 +164,20 @@ package struct NodeLeases: Hashable, Sendable {
         settings.timeoutBackoffFactor = backoff
         guard now >= trustsLeasesFrom else { return Output(wake: (Array(ledGroups.keys) + followedGroups.keys).sorted()) }
         var output = Output()
-        var named: [NodeID: GroupBitSet] = [:]
+        var withLease = NamedGroups()
+        var withoutLease = NamedGroups()
         var withHolders: [UInt16] = []
-        var firstLeaseEnd = Instant.distantFuture
         let (lapsedBefore, silentBefore) = (now - settings.backoffExtraTime, now - settings.peerTimeout)
         for (number, entry) in ledGroups where entry.since < now {
-            let leaseEnd = entry.leaseEnd
-            if leaseEnd > lapsedBefore, entry.followers.allSatisfy({ $0.repliedAt >= silentBefore }) {
-                firstLeaseEnd = min(firstLeaseEnd, leaseEnd)
-                for follower in entry.followers { named[follower.node, default: GroupBitSet()].insert(number) }
-                if now < leaseEnd, entry.followers.contains(where: { $0.readLeaseEnd != nil }) { withHolders.append(number) }
-            } else {
+            let ledUntil = entry.ledUntil
+            let hasRecentQuorum = ledUntil > (entry.usesLease ? lapsedBefore : lapsedBefore - settings.lease)
+            if !hasRecentQuorum || entry.followers.contains(where: { $0.repliedAt < silentBefore }) {
                 output.wake.append(number)
+            } else if entry.usesLease {
+                withLease.add(number, entry, ledUntil: ledUntil)
+                if now < ledUntil, entry.followers.contains(where: { $0.readLeaseEnd != nil }) { withHolders.append(number) }
+            } else {
+                withoutLease.add(number, entry, ledUntil: ledUntil)
             }
         }
         // Wake a followed group now if its election timeout would expire before the next tick.
@@ -157,24 +189,20 @@ package struct NodeLeases: Hashable, Sendable {
         }
         output.wake.sort()
         let grants = renewReadLeases(in: withHolders)
-        output.messages = named.sorted { $0.key < $1.key }.map { node, groups in
+        for node in Set(withLease.byPeer.keys).union(withoutLease.byPeer.keys).sorted() {
+            let newest = newestProbes[node]
             let message = NodeHeartbeat(
-                sentAt: processTime(now), lease: settings.lease * backoff, groups: groups,
-                echoedProbe: takeProbeToEcho(of: node, arrivedBefore: firstLeaseEnd), readGrants: grants[node])
-            return (.heartbeat(message), node)
+                sentAt: processTime(now), lease: settings.lease * backoff, groups: withLease.byPeer[node] ?? GroupBitSet(),
+                echoedProbe: probesAwaitingLease.takeProbeToEcho(of: node, newest: newest, ledUntil: withLease.ledUntil),
+                readGrants: grants[node],
+                withoutLease: withoutLease.byPeer[node].map {
+                    GroupsWithoutLease(
+                        groups: $0,
+                        echoedProbe: probesAwaitingQuorum.takeProbeToEcho(of: node, newest: newest, ledUntil: withoutLease.ledUntil))
+                })
+            output.messages.append((.heartbeat(message), node))
         }
         return output
-    }
-
-    /// Returns the peer's clock reading (probe) for the next heartbeat to echo. The reading must have arrived before `leaseEnd`, while this
-    /// node certainly still led all groups in that heartbeat.
-    private mutating func takeProbeToEcho(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
-        guard let newest = newestProbes[node] else { return nil }
-        let waiting = probesAwaitingLease.removeValue(forKey: node) ?? newest
-        if newest.arrivedAt < leaseEnd { return newest.time }
-        let isConfirmed = waiting.arrivedAt < leaseEnd
-        probesAwaitingLease[node] = isConfirmed ? newest : waiting
-        return isConfirmed ? waiting.time : nil
     }
 
     private mutating func renewReadLeases(in numbers: [UInt16]) -> [NodeID: NodeReadGrants] {
@@ -198,6 +226,8 @@ package struct NodeLeases: Hashable, Sendable {
 
     private func processTime(_ now: Instant) -> ProcessTime { ProcessTime(process: process, instant: now) }
 
+    private func ownInstant(of time: ProcessTime?) -> Instant? { time.flatMap { $0.process == process ? $0.instant : nil } }
+
     // MARK: Messages
 
     /// Handles a peer's message. The caller must read `now` after the message has been received.
@@ -205,19 +235,24 @@ package struct NodeLeases: Hashable, Sendable {
         switch message {
         case .heartbeat(let message): Output(messages: [(.reply(grantLeases(message, to: node, now)), node)])
         case .reply(let message): Output(wake: renewLeases(message, from: node, now))
+        case .round: Output()
         }
     }
 
     private mutating func grantLeases(_ message: NodeHeartbeat, to leader: NodeID, _ now: Instant) -> NodeHeartbeatReply {
         var granted = GroupBitSet()
         let until = now + settings.grantDuration(for: message.lease)
-        let probe = message.echoedProbe.flatMap { $0.process == process ? $0.instant : nil }
+        let probeWithLease = ownInstant(of: message.echoedProbe)
+        let probeWithoutLease = ownInstant(of: message.withoutLease?.echoedProbe)
+        // An overloaded leader asks for more than the usual lease, only so that its followers start no election. That holds in every mode.
+        let isBackingOff = message.lease > settings.lease
         followedGroups.mutateValues { _, entry in
-            guard entry.leader == leader, entry.heartbeatID.process == message.sentAt.process,
-                message.groups.contains(entry.heartbeatID.number)
-            else { return }
+            guard entry.leader == leader, entry.heartbeatID.process == message.sentAt.process else { return }
+            let usesLease = message.groups.contains(entry.heartbeatID.number)
+            guard usesLease || message.withoutLease?.groups.contains(entry.heartbeatID.number) == true else { return }
             entry.lastContactAt = now
-            entry.grantedUntil = max(entry.grantedUntil, until)
+            if usesLease || isBackingOff { entry.grantedUntil = max(entry.grantedUntil, until) }
+            let probe = usesLease ? probeWithLease : probeWithoutLease
             if let probe { entry.echoedProbe = max(entry.echoedProbe ?? probe, probe) }
             granted.insert(entry.heartbeatID.number)
             guard let probe, let grants = message.readGrants, grants.groups.contains(entry.heartbeatID.number), let held = entry.readLease,
@@ -240,8 +275,9 @@ package struct NodeLeases: Hashable, Sendable {
             guard entry.since < sentAt, let index = entry.followers.firstIndex(where: { $0.node == node }) else { return }
             guard message.groups.contains(number) else { return wake.append(number) }
             entry.followers[index].echoedSendTime = max(entry.followers[index].echoedSendTime, sentAt)
-            entry.followers[index].grantedLeaseEnd = max(entry.followers[index].grantedLeaseEnd, sentAt + settings.lease)
             entry.followers[index].repliedAt = now
+            guard entry.usesLease else { return }
+            entry.followers[index].grantedLeaseEnd = max(entry.followers[index].grantedLeaseEnd, sentAt + settings.lease)
         }
         return wake.sorted()
     }

@@ -23,6 +23,12 @@ package struct GroupStatus: Hashable, Sendable {
     /// The ballot under which this replica accepts linearizable reads, as the leader or as the holder of a read lease. The lease may have
     /// expired. Nil if it accepts none.
     package internal(set) var ballotForReads: Ballot?
+    package internal(set) var readMode: ReadMode = .quorum
+    /// This follower's vote for its leader. The node must stop giving it before any message of this step leaves, if it has changed.
+    package internal(set) var readVote: ReadVote?
+    /// At a leader, the positions of the configurations that govern open slots. Under one ballot, `Group.readQuorum` changes only with
+    /// this.
+    package internal(set) var openConfigurations: Range<Int>?
     /// Whether clients may be waiting for this replica's table to apply entries.
     package internal(set) var mayClientsAwaitApply: Bool = false
     package internal(set) var hasUnchosenProposals = false

@@ -27,7 +27,7 @@ package enum Input: Hashable, Sendable {
     case streamsChanged(with: [NodeID])
     /// The stream to this node has closed, so its process may have ended.
     case streamClosed(NodeID)
-    case readModeChanged(ReadMode)
+    case readModeChanged(ReadMode?)
     /// The machine was paused, and the clock that measures leases stood still meanwhile.
     case machinePauseDetected
     /// Reads are waiting until a quorum confirms that this replica still leads, so it should send heartbeats now.

@@ -1,7 +1,8 @@
-/// A message between two nodes that covers all their quiescent groups. It may be lost, duplicated, delayed and reordered.
+/// A message between two nodes that covers many of their groups. It may be lost, duplicated, delayed and reordered.
 package enum NodeMessage: Hashable, Sendable {
     case heartbeat(NodeHeartbeat)
     case reply(NodeHeartbeatReply)
+    case round(RoundMessage)
 }
 
 /// Identifies a group in the shared heartbeats of one process. After a restart, the number may belong to another group.
@@ -27,23 +28,41 @@ package struct ProcessTime: Hashable, Sendable {
     }
 }
 
-/// One heartbeat from a node for all the idle groups in `groups`, which it leads. It replaces each group's own heartbeat. The leaders held
-/// their leases when it was sent.
+/// One heartbeat from a node for all the idle groups that it leads. It replaces each group's own heartbeat.
 package struct NodeHeartbeat: Hashable, Sendable {
     package let sentAt: ProcessTime
     package let lease: TimeSpan
+    /// The groups that ask for a lease.
     package let groups: GroupBitSet
     /// The receiver's last clock reading (`NodeHeartbeatReply.probe`), echoed so that it can bound the staleness of its tables.
     package let echoedProbe: ProcessTime?
     /// Renewals of the receiver's read leases. Nil if it holds none in these groups.
     package let readGrants: NodeReadGrants?
+    /// Nil if all groups ask for a lease.
+    package let withoutLease: GroupsWithoutLease?
 
-    package init(sentAt: ProcessTime, lease: TimeSpan, groups: GroupBitSet, echoedProbe: ProcessTime?, readGrants: NodeReadGrants? = nil) {
+    package init(
+        sentAt: ProcessTime, lease: TimeSpan, groups: GroupBitSet, echoedProbe: ProcessTime?, readGrants: NodeReadGrants? = nil,
+        withoutLease: GroupsWithoutLease? = nil
+    ) {
         self.sentAt = sentAt
         self.lease = lease
         self.groups = groups
         self.echoedProbe = echoedProbe
         self.readGrants = readGrants
+        self.withoutLease = withoutLease
+    }
+}
+
+/// The groups of a `NodeHeartbeat` that have `reads: quorum`, and so ask for no lease.
+package struct GroupsWithoutLease: Hashable, Sendable {
+    package let groups: GroupBitSet
+    /// Like `NodeHeartbeat.echoedProbe`, but older: without a lease, a quorum has to confirm the leader after the probe has arrived.
+    package let echoedProbe: ProcessTime?
+
+    package init(groups: GroupBitSet, echoedProbe: ProcessTime?) {
+        self.groups = groups
+        self.echoedProbe = echoedProbe
     }
 }
 
@@ -68,7 +87,7 @@ package struct NodeReadGrants: Hashable, Sendable {
 package struct NodeHeartbeatReply: Hashable, Sendable {
     /// Echoes the `sentAt` of the heartbeat that this message answers.
     package let sentAt: ProcessTime
-    /// The groups, out of those in the heartbeat, for which the sender renews the leader's lease.
+    /// The groups, out of those in the heartbeat, that are still quiescent at the sender. It renews the leases that they ask for.
     package let groups: GroupBitSet
     /// A reading of the sender's clock. The receiver echoes it, which tells the sender how fresh its tables are.
     package let probe: ProcessTime

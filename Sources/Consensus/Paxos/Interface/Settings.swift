@@ -6,6 +6,9 @@ package enum ReadMode: String, Hashable, Sendable, CaseIterable {
     case quorum
     /// The leader answers them, and so does each voter that has a table and holds a read lease.
     case everywhere
+
+    /// The mode of a group for which the cluster file names none. Release 0.7.0 uses leases then, and can't answer rounds.
+    package static func byDefault(at level: FeatureLevel = .newest) -> ReadMode { level.hasRounds ? .quorum : .lease }
 }
 
 /// The durations and limits of a group. Leases are counted on `CLOCK_BOOTTIME`.
@@ -25,7 +28,8 @@ package struct Settings: Hashable, Sendable {
     package var lease = TimeSpan.milliseconds(300)
     /// A busy leader asks for a lease of one heartbeat interval, plus 1.5 round trips, plus this margin.
     package var leaseMargin = TimeSpan.milliseconds(30)
-    package var reads: ReadMode = .lease
+    /// Nil for the default of the group's feature level.
+    package var reads: ReadMode? = .lease
     /// How much faster or slower than true time a clock may run, in parts per thousand.
     package var clockDriftPerMille: Int64 = 10
     /// The largest random time that is added to a follower's election timeout, so that two rarely become candidates simultaneously.
@@ -115,8 +119,6 @@ package struct Settings: Hashable, Sendable {
     package func grantDuration(for lease: TimeSpan) -> TimeSpan {
         TimeSpan(nanoseconds: lease.nanoseconds * (1000 + clockDriftPerMille) / (1000 - clockDriftPerMille) + 1)
     }
-
-    package var usesLeases: Bool { reads != .quorum }
 
     /// The duration of a read lease for a follower whose probe arrived at `moment`. Nil if none may be granted. The holder, the leader, and
     /// the other voters whose grants are in force have to be a quorum for the whole duration.

@@ -9,13 +9,16 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let v1 = FeatureLevel(rawValue: 1)
     /// The features of release 0.7.0.
     package static let v7 = FeatureLevel(rawValue: 7)
-    /// The features of release 0.8.0, which adds snapshots in version 25 of the table's file format.
+    /// The features of release 0.8.0, which adds rounds for reads, and snapshots in version 25 of the table's file format.
     package static let v8 = FeatureLevel(rawValue: 8)
 
     /// The oldest supported level, that of the previous release. A node refuses peers that support less, and a group takes no commands
     /// until it has reached this level.
     package static let floor: FeatureLevel = v7
     package static let newest: FeatureLevel = v8
+
+    /// Whether all members answer `ReadRounds`, and can be quiescent without a lease.
+    package var hasRounds: Bool { self >= .v8 }
 
     /// The oldest release that supports this level. The result is not reliable for a level above `newest`.
     package var release: String { "0.\(max(1, min(self, .newest).rawValue)).0" }

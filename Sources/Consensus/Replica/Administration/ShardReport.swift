@@ -45,6 +45,7 @@ package struct ShardReport: Hashable, Sendable {
     package let timeUntilLeaderHandover: TimeSpan?
     /// The lagging follower for whose sake this leader slows writes down, so that it can catch up.
     package let followerCausingWriteThrottle: NodeID?
+    package let readMode: ReadMode
     package let holdsLeaderLease: Bool
     /// Whether this follower holds a valid read lease, which lets it answer linearizable reads itself.
     package let holdsReadLease: Bool
@@ -125,6 +126,7 @@ package struct ShardReport: Hashable, Sendable {
         timeoutBackoffFactor = max(replica.leases.timeoutBackoffFactor, group.ownBackoffFactor(at: now))
         timeUntilLeaderHandover = group.handoverDelay(at: now)
         followerCausingWriteThrottle = group.followerCausingThrottle
+        readMode = replica.status.readMode
         holdsLeaderLease = group.leaseHolds(at: now)
         holdsReadLease = replica.isReadLeaseHolder && group.readStatus.leaseHolds(at: now)
         readLeaseHolders = group.leaseHolders

@@ -55,20 +55,21 @@ final class KeyExpiry {
     private let proposals: ProposalQueue
     private let table: any TablePort
     private let timing: any TimingPort
-    private let readLease: ReadLease
+    private let readPermit: ReadPermit
     private var clock = GroupClock()
     private var leaderState = LeaderExpiryState()
     private var lastClientRequestAt: Instant = .zero
     private var hasWarnedOfClockSkew: Bool = false
     var onProblem: (ShardProblem) -> Void = { _ in }
 
-    init(node: NodeID, limits: ShardLimits, proposals: ProposalQueue, table: any TablePort, timing: any TimingPort, readLease: ReadLease) {
+    init(node: NodeID, limits: ShardLimits, proposals: ProposalQueue, table: any TablePort, timing: any TimingPort, readPermit: ReadPermit)
+    {
         self.node = node
         self.limits = limits
         self.proposals = proposals
         self.table = table
         self.timing = timing
-        self.readLease = readLease
+        self.readPermit = readPermit
     }
 
     // MARK: The replicas' shared clock for TTLs
@@ -142,7 +143,7 @@ final class KeyExpiry {
     private var mayStartRateLimitedSearch: Bool {
         guard leaderState.rateLimitedSearchesInFlight > 0 else { return true }
         let nearCount: Int =
-            timing.now - max(lastClientRequestAt, readLease.lastUsedAt) < Self.clientIdleThreshold ? 1 : Self.searchesInFlightWhileIdleMax
+            timing.now - max(lastClientRequestAt, readPermit.lastUsedAt) < Self.clientIdleThreshold ? 1 : Self.searchesInFlightWhileIdleMax
         if leaderState.rateLimitedSearchesInFlight < nearCount { return true }
         // Allow more searches only if the round trip to the quorum is long, and no proposal is queued. Otherwise their delete entries would
         // only pile up in the proposal queue.

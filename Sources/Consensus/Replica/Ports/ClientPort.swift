@@ -1,4 +1,4 @@
-package import DecreeCommands
+import DecreeCommands
 package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
@@ -13,12 +13,12 @@ package protocol CommandExecutor: AnyObject {
     /// Runs a command, and calls `completion` with its reply. The writes of one connection take effect in their order. With `isLocal`, a
     /// read may come from this node's table, with bounded staleness.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
-    /// Returns the table for linearizable reads on the caller's thread, or nil unless this node's replica holds a lease. The lease is
+    /// Returns the table for linearizable reads on the caller's thread, or nil unless this node's replica has a `ReadPermit`. That is
     /// checked only now, so the result must not be used for requests that arrive later.
-    func tableForLeaseReads() -> LeasedTable?
+    func tableForInlineReads() -> PermittedTable?
     /// Runs a short read-only script on the caller's thread, and returns its linearizable answer. Returns nil, with no effect, if the
     /// script has to take the usual path instead.
-    func answerInline(_ procedure: Procedure) -> Outcome?
+    func answerInline(_ procedure: Procedure) -> InlineAnswer?
     func setKeyChangeReporting(_ isWanted: Bool)
     func administer(_ task: ShardOperatorTask, completion: @escaping (AdministrationReply) -> Void)
 }
@@ -29,8 +29,8 @@ extension CommandExecutor {
         execute(command, isLocal: isLocal, connection: .nodeInternal, completion: completion)
     }
 
-    package func tableForLeaseReads() -> LeasedTable? { nil }
-    package func answerInline(_ procedure: Procedure) -> Outcome? { nil }
+    package func tableForInlineReads() -> PermittedTable? { nil }
+    package func answerInline(_ procedure: Procedure) -> InlineAnswer? { nil }
 }
 
 /// The component that sends this node's commands to a shard's leader, retries them, and answers each one once. It is the shard's *client*,

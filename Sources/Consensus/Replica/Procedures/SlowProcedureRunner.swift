@@ -35,7 +35,10 @@ final class SlowProcedureRunner {
         var scriptKillCallsAtStart: Int = 0
         /// Whether the run's view is fresh enough for a linearizable read by the calling connection. If so, a result without writes needs
         /// no later check that its rows are unchanged.
-        var isViewLinearizable: Bool = false
+        var isViewLinearizable: Bool { mayBeAnsweredAsRead && confirmation?.state ?? .confirmed == .confirmed }
+        var mayBeAnsweredAsRead: Bool = false
+        /// Nil under a lease. The run does not wait for it: a run that ends sooner has read few rows, so the check is cheap.
+        var confirmation: ReadConfirmation?
 
         init(_ waiter: Waiter, _ call: ProcedureCall, _ timeLimit: ScriptTimeLimit, after writer: ProposalSummary?, at now: Instant) {
             self.waiter = waiter
@@ -190,7 +193,10 @@ final class SlowProcedureRunner {
         run.startedAt = replica.timing.now
         run.level = replica.status.level
         run.clockResetOffset = replica.expiry.totalClockSetback
-        run.isViewLinearizable = run.call.mayBeAnsweredAsRead(from: machine) && replica.holdsLeaseAndKnowsGroupClock
+        run.mayBeAnsweredAsRead = run.call.mayBeAnsweredAsRead(from: machine)
+        if run.mayBeAnsweredAsRead, !replica.checkLease() {
+            run.confirmation = replica.confirmer.confirmation(under: replica.status, at: run.startedAt)
+        }
         let completion: (ProcedureResult?) -> Void = { [weak self] in self?.finishRun(run, on: view, with: $0) }
         switch run.call.body {
         case .procedure(let procedure): scriptEngine.run(procedure, on: view, killCalls: run.scriptKillCallsAtStart, completion: completion)

@@ -23,7 +23,7 @@ final class ClientQueryHandler {
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
         deliverAnswer: { [weak self] in self?.deliver($0) })
     private lazy var allKeysReads = AllKeysReads(
-        transactionRecovery, startRead: { [unowned replica] in replica.reads.start($0, for: $1, in: $2) },
+        transactionRecovery, startRead: { [unowned replica] in replica.reads.start($0, for: $1, in: $2, vote: $3) },
         deliverAnswer: { [weak self] in self?.deliver($0) })
 
     init(
@@ -42,7 +42,7 @@ final class ClientQueryHandler {
 
     // MARK: Receiving queries
 
-    func handleQuery(_ query: Query, token: UInt64, from origin: NodeID, connection: UInt64? = nil) {
+    func handleQuery(_ query: Query, token: UInt64, from origin: NodeID, connection: UInt64?, vote: QueryVote?) {
         switch query {
         case .read(let wait as AwaitElements):
             lazyBlockedClients.addWaiter(token, from: origin, wait)
@@ -64,11 +64,11 @@ final class ClientQueryHandler {
             if case .modifiedSlots(let keys) = query { watchRequests.recordWatchedKeys(keys, for: id) }
             let pipeline = connection == ConnectionID.nodeInternal.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
-                allKeysReads.begin(query, for: id, in: pipeline)
-            } else if origin != ownNodeID, let pipeline, let outcome = replica.reads.answerInline(query, in: pipeline) {
+                allKeysReads.begin(query, for: id, in: pipeline, vote: vote)
+            } else if origin != ownNodeID, let pipeline, let outcome = replica.reads.answerInline(query, in: pipeline, vote: vote) {
                 answer(id, with: outcome)
             } else {
-                replica.reads.start(query, for: id, in: pipeline)
+                replica.reads.start(query, for: id, in: pipeline, vote: vote)
             }
         }
     }

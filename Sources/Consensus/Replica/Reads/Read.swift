@@ -14,6 +14,8 @@ struct Read {
     let arrivedAt: Instant
     /// The ballot under which this replica led, or held a read lease, when the read arrived. Nil if the read need not be linearizable.
     var ballotAtArrival: Ballot?
+    /// The answer is held until this is confirmed. Nil if a lease or the sender's vote has confirmed the ballot, or the read may be stale.
+    var confirmation: ReadConfirmation?
     /// The read starts only once the log up to this slot has been passed to the table to be applied.
     var slotToAwait: Slot = .none
     /// A lower bound on the time against which this read checks TTLs, in Unix milliseconds. Another replica may already have told a client

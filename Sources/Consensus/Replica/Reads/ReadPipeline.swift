@@ -31,6 +31,8 @@ final class ReadPipeline {
     /// The connection that the reads come from. Nil for a single read that keeps no order with others.
     let id: ID?
     private(set) var reads: Deque<Read> = []
+    /// Whether the pipeline is in `ConfirmationWaits`.
+    var awaitsConfirmation: Bool = false
     private var firstSequenceNumber = 0
     private var startedReadCount = 0
     private var isPaused = false

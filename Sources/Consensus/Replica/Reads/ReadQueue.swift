@@ -5,8 +5,7 @@ import DecreeShardState
 import DequeModule
 
 /// The queues in which a replica's reads wait: for log slots to be applied, for the table's answer, for a log entry that makes a key
-/// expire, for locks, and for a quorum to confirm the leader. None of them knows of the order within a connection, which `ReadPipeline`
-/// keeps.
+/// expire, and for locks. None of them knows of the order within a connection, which `ReadPipeline` keeps.
 struct ReadQueue {
     /// Once this many queries have gathered, they go to the table without waiting for more. The table's thread then works while the event
     /// loop still receives requests.
@@ -14,7 +13,7 @@ struct ReadQueue {
 
     private var pipelines: [ReadPipeline.ID: ReadPipeline] = [:]
     private var clientQueryIDs: Set<QueryID> = []
-    private var pipelinedReadCount = 0
+    private(set) var count = 0
     /// The pipelines whose next read waits until the table has been given the entries up to `requiredSlot`, ascending by that slot.
     private var pipelinesAwaitingSlot: Deque<(requiredSlot: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
     /// The started reads, in the order in which the table answers. The last ones have not been sent to it yet: their queries are in
@@ -35,11 +34,7 @@ struct ReadQueue {
     var pipelinesAwaitingExpiryInLog: [ReadPipeline] = []
     /// The pipelines that are paused because their first read has met locked keys.
     var pipelinesAwaitingLocks: [ReadPipeline] = []
-    /// The reads that the table has answered while no lease held. They wait until a quorum confirms that this replica still leads.
-    var readsAwaitingLeadershipCheck: Deque<(read: Read, outcome: Outcome)> = []
-    var needsLeadershipCheck = false
 
-    var count: Int { pipelinedReadCount + readsAwaitingLeadershipCheck.count }
     var hasReadsAwaitingSlot: Bool { !pipelinesAwaitingSlot.isEmpty }
 
     /// Since when reads have been waiting at the table without any being answered. Nil if none waits there.
@@ -56,14 +51,14 @@ struct ReadQueue {
 
     // MARK: Adding reads to their connections' pipelines, and removing them
 
-    func mayHaveReads(in id: ReadPipeline.ID) -> Bool { pipelines[id] != nil || !readsAwaitingLeadershipCheck.isEmpty }
+    func hasReads(in id: ReadPipeline.ID) -> Bool { pipelines[id] != nil }
 
     mutating func add(_ read: Read, to id: ReadPipeline.ID?) -> ReadPipeline {
         let open = id.flatMap { pipelines[$0] }
         let pipeline = open ?? ReadPipeline(id: id)
         if open == nil, let id { pipelines[id] = pipeline }
         if case .client(let query) = read.requester { clientQueryIDs.insert(query) }
-        pipelinedReadCount += 1
+        count += 1
         pipeline.append(read)
         return pipeline
     }
@@ -71,8 +66,8 @@ struct ReadQueue {
     mutating func removeFirst(of pipeline: ReadPipeline) {
         if case .client(let query) = pipeline.removeFirst().requester { clientQueryIDs.remove(query) }
         if pipeline.reads.isEmpty, let id = pipeline.id { pipelines[id] = nil }
-        pipelinedReadCount -= 1
-        invariant(pipelinedReadCount >= 0, "each read leaves its pipeline once")
+        count -= 1
+        invariant(count >= 0, "each read leaves its pipeline once")
     }
 
     // MARK: Waiting for log slots to reach the table

@@ -10,6 +10,7 @@ import DequeModule
 /// answered once a lease, a quorum or the staleness bound shows that its result is fresh enough. `ReadQueue` holds the reads meanwhile.
 final class ReplicaReadHandler {
     private(set) var queue = ReadQueue()
+    private let confirmationWaits: ConfirmationWaits
     private unowned let replica: Replica
     private let table: any TablePort
     private let timing: any TimingPort
@@ -22,6 +23,7 @@ final class ReplicaReadHandler {
         table = replica.table
         timing = replica.timing
         expiry = replica.expiry
+        confirmationWaits = ConfirmationWaits(replica.timing)
         readWaitMax = requestTimeout / 10 * 9
     }
 
@@ -29,20 +31,20 @@ final class ReplicaReadHandler {
 
     func handleTableAnswers(_ outcomes: [Outcome]) {
         let now = timing.now
-        withLeaseAndTimeoutChecks {
+        withStalenessAndTimeoutChecks {
             for outcome in outcomes { recordReadResult(.outcome(outcome), for: queue.takeOldestReadSentToTable(at: now)) }
         }
     }
 
     func handleDroppedReads(readCount: Int) {
-        withLeaseAndTimeoutChecks {
+        withStalenessAndTimeoutChecks {
             for _ in 0..<readCount { recordReadResult(.refusal(.busy), for: queue.takeOldestReadSentToTable(at: timing.now)) }
         }
     }
 
     /// Handles the result of a long-running read. `outcome` is nil if the table was too busy to run it.
     func handleLongReadResult(_ outcome: Outcome?) {
-        withLeaseAndTimeoutChecks { finishLongRead(outcome.map { .outcome($0) } ?? .refusal(.busy)) }
+        withStalenessAndTimeoutChecks { finishLongRead(outcome.map { .outcome($0) } ?? .refusal(.busy)) }
     }
 
     var hasWorkForEndOfIteration: Bool {
@@ -59,7 +61,9 @@ final class ReplicaReadHandler {
     }
 
     /// Starts the waiting reads whose required entries the table has now been given. Refuses those that arrived under an earlier ballot.
+    /// Sends the answers that have waited for a confirmation.
     func advanceReadyPipelines() {
+        if confirmationWaits.hasSettledPipelines { confirmationWaits.takeSettledPipelines().forEach(advanceReadPipeline) }
         while let pipeline = queue.takeReadyPipeline(queuedForApplyUpTo: replica.givenToTableUpTo, under: replica.status.ballotForReads) {
             advanceReadPipeline(pipeline)
         }
@@ -67,11 +71,13 @@ final class ReplicaReadHandler {
 
     // MARK: New reads
 
-    /// Starts a linearizable read. The leader takes such reads from any node, and a follower with a read lease only from its own node.
-    func start(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID? = nil) {
+    /// Starts a linearizable read. The leader takes such reads from any node, and a follower with a read lease only from its own node. `vote`
+    /// is the one that came with the query.
+    func start(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID? = nil, vote: QueryVote? = nil) {
+        let holdsLease = replica.checkLease()
         let mayRead: Bool =
             !replica.isReadLeaseHolder
-            || id.node == replica.group.identity.node && !query.needsLeader && replica.holdsLeaseAndKnowsGroupClock
+            || id.node == replica.group.identity.node && !query.needsLeader && holdsLease && expiry.clockOffsetFromMonotonic != nil
         guard mayRead, let ballot = replica.status.ballotForReads else {
             return replica.onAnswer(.readRefused(id, replica.notLeaderRefusal))
         }
@@ -84,6 +90,10 @@ final class ReplicaReadHandler {
         read.slotToAwait =
             isScanContinuationOnSameTable(query)
             ? replica.readHorizon.slotToAwait(for: EmptyCollection()) : replica.readHorizon.slotToAwait(for: query)
+        let mayBeStale = if case .part(let part) = query { part.mayBeStale } else { false }
+        if !holdsLease, !mayBeStale, !replica.confirmer.isConfirmed(by: vote, of: id.node) {
+            read.confirmation = replica.confirmer.confirmation(under: replica.status, at: read.arrivedAt)
+        }
         expiry.recordClientRequest(at: read.arrivedAt)
         enqueueRead(read, to: pipeline)
     }
@@ -95,11 +105,12 @@ final class ReplicaReadHandler {
         if case .scan(after: 1..., _, _, _, _) = query { !replica.isReadLeaseHolder && !replica.mayHaveGrantedReadLeases } else { false }
     }
 
-    /// Answers a short read from another node's client inline, under the lease. Returns nil, without any effect, if the read has to be
-    /// queued with `start`, such as when it could overtake an earlier read of its connection.
-    func answerInline(_ query: Query, in pipeline: ReadPipeline.ID) -> Outcome? {
-        guard replica.status.leads != nil, query.isFromClient, pipeline.connection != nil, !queue.mayHaveReads(in: pipeline),
-            let outcome = replica.tableForLeaseReads?.answer(query)
+    /// Answers a short read from another node's client inline, if the lease or that node's vote confirms this leader. Returns nil, without
+    /// any effect, if the read has to be queued with `start`, such as when it could overtake an earlier read of its connection.
+    func answerInline(_ query: Query, in pipeline: ReadPipeline.ID, vote: QueryVote?) -> Outcome? {
+        guard replica.status.leads != nil, query.isFromClient, pipeline.connection != nil, !queue.hasReads(in: pipeline),
+            let (permitted, quorum) = replica.readPermit.check(table, timing),
+            quorum == nil || replica.confirmer.isConfirmed(by: vote, of: pipeline.node), let outcome = permitted.answer(query)
         else { return nil }
         // Leave a failed read to the queue, which retries it if the failure is temporary.
         if case .failed = outcome { return nil }
@@ -121,7 +132,7 @@ final class ReplicaReadHandler {
         guard id != nil, pipeline.reads.count == 1, let outcome = answerInlineIfTableIsBusy(read) else {
             return advanceReadPipeline(pipeline)
         }
-        withLeaseAndTimeoutChecks { recordReadResult(.outcome(outcome), for: pipeline.startNextRead()) }
+        withStalenessAndTimeoutChecks { recordReadResult(.outcome(outcome), for: pipeline.startNextRead()) }
     }
 
     /// If the table's thread is busy with other reads, which may be waiting for the disk, tries to answer this read on the current thread.
@@ -167,6 +178,10 @@ final class ReplicaReadHandler {
     private func deliverFinishedReads(of pipeline: ReadPipeline) {
         while let read = pipeline.reads.first, let result = read.result {
             if case .outcome(.failed(let failure)) = result, pauseForRetryIfNeeded(pipeline, after: failure, of: read) { return }
+            // Every outcome waits, since a failure too can show the table's state.
+            if case .outcome = result, let confirmation = read.confirmation, confirmation.state == .pending {
+                return confirmationWaits.add(pipeline, awaiting: confirmation)
+            }
             queue.removeFirst(of: pipeline)
             switch result {
             case .outcome(.failed(.expiryPending)): refuse(read, replica.notLeaderRefusal)
@@ -248,8 +263,7 @@ final class ReplicaReadHandler {
     }
 
     /// Delivers a read's outcome if it is fresh enough. A read that may be stale needs a table within the staleness bound. A linearizable
-    /// read at the leader needs the lease, or else waits until a quorum has confirmed the ballot after the read's arrival. A linearizable
-    /// read at a follower needs no further check, since its read lease was checked when it arrived.
+    /// read needs its ballot confirmed after its arrival. A leader must also still lead, since those who get the outcome rely on that.
     private func deliverAfterFreshnessCheck(_ read: Read, _ outcome: Outcome) {
         guard let ballot = read.ballotAtArrival else {
             if replica.isWithinStalenessBound {
@@ -262,23 +276,9 @@ final class ReplicaReadHandler {
             }
             return
         }
-        if ballot.node != replica.group.identity.node
-            || (replica.status.leads == ballot && replica.groupReadStatus.leaseHolds(at: timing.now))
-        {
-            deliver(outcome, to: read.requester)
-        } else {
-            queue.readsAwaitingLeadershipCheck.append((read, outcome))
-            queue.needsLeadershipCheck = true
-        }
-    }
-
-    func deliverQuorumConfirmedReads() {
-        while let (read, outcome) = queue.readsAwaitingLeadershipCheck.first {
-            let leads = replica.status.leads == read.ballotAtArrival
-            guard !leads || replica.group.quorumConfirmedAt.map({ $0 >= read.arrivedAt }) == true else { return }
-            queue.readsAwaitingLeadershipCheck.removeFirst()
-            if leads { deliver(outcome, to: read.requester) } else { refuse(read, replica.notLeaderRefusal) }
-        }
+        let hasSteppedDown = replica.status.leads != ballot && ballot.node == replica.group.identity.node
+        guard read.confirmation?.state != .failed, !hasSteppedDown else { return refuse(read, replica.notLeaderRefusal) }
+        deliver(outcome, to: read.requester)
     }
 
     // MARK: Retries and long reads
@@ -302,13 +302,12 @@ final class ReplicaReadHandler {
         advanceReadPipeline(startedRead.pipeline)
     }
 
-    /// Refreshes the lease, and runs `body`, which records the results of reads. Afterwards, asks a quorum to confirm leadership if one of
-    /// those reads needs that, and drops the reads that are about to time out.
-    private func withLeaseAndTimeoutChecks(_ body: () -> Void) {
+    /// Refreshes the table's staleness, and runs `body`, which records the results of reads. Afterwards, drops the reads that are about to
+    /// time out.
+    private func withStalenessAndTimeoutChecks(_ body: () -> Void) {
         replica.refreshLeaseIfQuiescent()
         replica.checkForMachinePause()
         body()
-        if exchange(&queue.needsLeadershipCheck, with: false) { replica.step(.leadershipCheckWanted) }
         queue.dropOverdueReads(arrivedBefore: timing.now - readWaitMax, at: table)
     }
 

@@ -5,7 +5,7 @@ import DecreeShardState
 /// Such a transaction may have been acknowledged to its client already. Later ones are not waited for, since a busy shard always has some.
 final class AllKeysReads {
     private let transactionRecovery: TransactionRecovery
-    private let startRead: (Query, QueryID, ReadPipeline.ID?) -> Void
+    private let startRead: (Query, QueryID, ReadPipeline.ID?, QueryVote?) -> Void
     private let deliverAnswer: (ReplicaAnswer) -> Void
     /// The reads that the table has not answered yet, each with the value that `transactionChangeCount` had at its arrival.
     private var readsInFlight: [QueryID: (query: Query, changeCount: Int)] = [:]
@@ -13,7 +13,7 @@ final class AllKeysReads {
     private var transactionChangeCount: Int = 0
 
     init(
-        _ recovery: TransactionRecovery, startRead: @escaping (Query, QueryID, ReadPipeline.ID?) -> Void,
+        _ recovery: TransactionRecovery, startRead: @escaping (Query, QueryID, ReadPipeline.ID?, QueryVote?) -> Void,
         deliverAnswer: @escaping (ReplicaAnswer) -> Void
     ) {
         self.transactionRecovery = recovery
@@ -24,11 +24,11 @@ final class AllKeysReads {
     /// Starts a read of all keys. Its answer is used only if, when it arrives, no transaction across shards awaits its commit or abort, and
     /// none has changed its state during the read. Checking at the start would not do, since the table may not have applied all chosen
     /// entries yet.
-    func begin(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID?) {
+    func begin(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID?, vote: QueryVote?) {
         guard !readsAwaitingCommitOrAbort.contains(where: { $0.id == id }),
             readsInFlight.updateValue((query, transactionChangeCount), forKey: id) == nil
         else { return }
-        startRead(query, id, pipeline)
+        startRead(query, id, pipeline, vote)
     }
 
     /// Withholds the answer to a read of all keys if it may lack the writes of a transaction across shards, and returns true in that case.
@@ -57,7 +57,7 @@ final class AllKeysReads {
             } else if states.contains(.prepared) {
                 readsAwaitingCommitOrAbort.append(next)
             } else {
-                startRead(next.query, next.id, nil)
+                startRead(next.query, next.id, nil, nil)
             }
         }
     }

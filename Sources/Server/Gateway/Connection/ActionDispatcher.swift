@@ -252,13 +252,13 @@ struct ActionDispatcher {
         let work: Int =
             isWork
             ? handler.requestReader.currentRequest.admissionWorkUnits + (kind == .script ? AdmissionControl.extraWorkUnitsPerScript : 0) : 0
+        let statisticsIndex = client.lastCommand?.statisticsIndex ?? 0
         let command = CommandInFlight(
-            startedAt: handler.requestReader.currentRequest.startedAt, kind: kind,
-            statisticsIndex: client.lastCommand?.statisticsIndex ?? 0,
+            startedAt: handler.requestReader.currentRequest.startedAt, kind: kind, statisticsIndex: statisticsIndex,
             shardIndex: nil,
             admissionWorkUnits: work,
             requestCopyForSlowLog: handler.requestReader.currentRequest.takeArgumentsForSlowLog())
-        if kind == .read { handler.pipelineOrder.markReadCommandSeen(commandOrdinal: command.statisticsIndex) }
+        if kind == .read { handler.pipelineOrder.markReadCommandSeen(commandOrdinal: statisticsIndex) }
         return replies.reserveReplySlot(for: command, form, client.protocolVersion)
     }
 

@@ -8,7 +8,7 @@ package import NIOCore
 /// One client's connection: handles the events of its channel, and applies backpressure to its requests and replies.
 ///
 ///     bytes → RequestReader → ActionDispatcher → CommandSender → CommandService
-///                   └→ InlineReadPath ─┐                             │ completions, in any order
+///                   └→ InlineReadPath → HeldReplies ─┐               │ completions, in any order
 ///     socket ← ClientOutputBuffer ← ReplyWriter (in order)  ←────────┘
 ///
 /// Requests are started in the order in which they arrive. Consecutive writes are sent to the shards without waiting for each other, and so
@@ -78,7 +78,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// is silent while it verifies what it has read.
     var idleSince: NIODeadline? {
         guard let client, !client.isSubscriber, !isRelaying, !flowControl.hasStoppedTakingRequests else { return nil }
-        guard replies.pendingReplies.isEmpty, replies.output.isEmpty, flowControl.pauseReason == .awaitingInput else { return nil }
+        guard replies.owedReplyCount == 0, replies.output.isEmpty, flowControl.pauseReason == .awaitingInput else { return nil }
         guard waitingRequests.actionWaitingToStart == nil, waitingRequests.blockedCommand == nil else { return nil }
         guard client.lastCommand?.name.hasPrefix("decree|") != true else { return nil }
         return max(client.connectedAt, requestReader.currentRequest.startedAt, lastOutputAt)
@@ -186,7 +186,10 @@ package final class ClientHandler: ChannelDuplexHandler {
     func processRequestsAndReplies() {
         processingState.markDequeued()
         guard isOpen else { return }
+        if !replies.heldReplies.isEmpty { commandSender.releaseHeldReplies() }
+        if !replies.heldReplies.readsToRepeat.isEmpty { commandSender.repeatDiscardedReads() }
         dispatchBufferedRequests()
+        if !replies.heldReplies.isEmpty { replies.heldReplies.whenFirstRunSettles { [self] in scheduleProcessing() } }
         commandSender.sendHeldCommandsIfReady()
         if waitingRequests.actionWaitingToStart == nil { pipelineOrder.resetReadCreditsIfIdle() }
         flush()
@@ -254,11 +257,11 @@ package final class ClientHandler: ChannelDuplexHandler {
         flowControl.beginRequestBatch()
         let dispatcher = ActionDispatcher(handler: self, client: interpreter.client)
         let reads = inlineReadPath
-        reads.discardLeaseCheck()
+        reads.discardPermitCheck()
         var isWaiting = waitingRequests.actionWaitingToStart != nil
         requests: repeat {
             let limit: ClientFlowControl.PauseReason? = flowControl.reasonToPause(
-                awaitsEarlierCommands: isWaiting && pipelineOrder.inFlightCommandCount > 0, pendingReplies: replies.pendingReplies.count)
+                awaitsEarlierCommands: isWaiting && pipelineOrder.inFlightCommandCount > 0, pendingReplies: replies.owedReplyCount)
             flowControl.setPauseReason(limit ?? overloadPauseReason ?? replyMemoryPauseReason ?? .awaitingInput)
             guard flowControl.pauseReason == .awaitingInput else { break }
             let waited: RequestReader.NextRequest? =
@@ -270,7 +273,7 @@ package final class ClientHandler: ChannelDuplexHandler {
                 flowControl.recordRequestStarted()
                 updateReplySizeEstimates(reads.lastReplyByteCount, isQuery: true)
             case .action(let action):
-                reads.discardLeaseCheck()
+                reads.discardPermitCheck()
                 // After a half-close, run a blocking command such as `BLPOP` without blocking: the client may be gone, and an element
                 // popped for it later would be lost.
                 start(flowControl.isInputClosed ? action.nonBlockingVariant : action, dispatcher)
@@ -286,6 +289,13 @@ package final class ClientHandler: ChannelDuplexHandler {
             waitingRequests.actionWaitingToStart = action
             return gateway.scheduler.pause(self)
         }
+        if !replies.heldReplies.isEmpty {
+            // A write waits for the reads before it in any case. Any other request would wait for a second round if it waited here.
+            if action.alwaysWaitsForEarlierReads { return waitingRequests.actionWaitingToStart = action }
+            replies.heldReplies.discardReplies()
+            commandSender.repeatDiscardedReads()
+        }
+        guard replies.heldReplies.readsToRepeat.isEmpty else { return waitingRequests.actionWaitingToStart = action }
         flowControl.recordRequestStarted()
         replies.decideReplySuppression(of: dispatcher.client)
         switch dispatcher.dispatch(action) {
@@ -464,6 +474,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     /// Takes no further request, and makes this error the connection's last reply.
     private func closeAfterReplies(withError error: String) {
         flowControl.stopTakingRequests()
+        replies.heldReplies.discardReplies()
+        commandSender.repeatDiscardedReads(ignoringAdmissionControl: true)
         replies.append(.error(error), client?.protocolVersion ?? .resp2)
     }
 
@@ -519,7 +531,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         // A connection that is relayed to another node (`DECREE RELAY`) stays open after the client's half-close, since that node still
         // owes replies.
         guard relay == nil || flowControl.hasStoppedTakingRequests else { return }
-        guard flowControl.beginClosingIfDone(hasReplies: !replies.pendingReplies.isEmpty || !replies.output.isEmpty) else { return }
+        guard flowControl.beginClosingIfDone(hasReplies: replies.owedReplyCount > 0 || !replies.output.isEmpty) else { return }
         startStalledClientTimer(context)
         // Close only after all is sent, since closing drops the bytes that the socket has not accepted yet.
         replies.output.afterAllSent(context) { [self] in beginLingeringClose() }

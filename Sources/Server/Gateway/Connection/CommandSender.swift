@@ -1,11 +1,13 @@
 import DecreeCommands
 import DecreePaxos
+import DecreeInvariants
 import DecreeRESP
 import DecreeReplica
 import DecreeRouting
 import DecreeRows
 import DecreeScripting
 import DecreeShardState
+import DequeModule
 import Synchronization
 
 /// Sends one connection's commands to the shards when `PipelineOrder` says that they are due, and passes the answers to the
@@ -100,9 +102,36 @@ struct CommandSender {
         }
     }
 
+    // MARK: Inline reads that wait for a round
+
+    /// Passes the confirmed replies of inline reads to the output. If a round has failed, discards all replies from there on.
+    func releaseHeldReplies() {
+        let held = handler.replies.heldReplies
+        while let run = held.firstRun, run.confirmation?.state != .pending {
+            guard run.confirmation?.state != .failed else { return held.discardReplies() }
+            held.releaseFirstRun(to: handler.replies.output)
+            gateway.latencyRecorder.recordHeldReads(of: run)
+        }
+    }
+
+    /// Sends the reads whose held replies were discarded to the shards, like any others. Those find the leader, and keep their order with
+    /// the reads that follow.
+    func repeatDiscardedReads(ignoringAdmissionControl: Bool = false) {
+        let replies = handler.replies
+        while ignoringAdmissionControl || replies.passesAdmissionControl, let read = replies.heldReplies.readsToRepeat.popFirst() {
+            let command = CommandInFlight(
+                startedAt: read.startedAt, kind: .read, statisticsIndex: nil, shardIndex: nil, admissionWorkUnits: 1,
+                requestCopyForSlowLog: nil)
+            let sequence = replies.reserveReplySlot(for: command, read.form, read.version)
+            let hasBegun = handler.pipelineOrder.tryBeginCommand(.query, sequence: sequence)
+            invariant(hasBegun, "only repeated reads are in flight while others wait to be repeated")
+            execute(.command(.query(read.query)), sequence) { handler.commandCompleted(sequence, .fromCommandService($0), isQuery: true) }
+        }
+    }
+
     // MARK: Scripts
 
-    /// Starts a script. If it is known to be read-only and nothing else is in flight, it is answered synchronously where possible. Behind
+    /// Starts a script. If it is known to be read-only and follows only scripts that have run inline, it runs inline where possible. Behind
     /// writes in flight, it is sent immediately. Otherwise it is held back until `PipelineOrder` has seen what follows it.
     func run(_ script: PendingScript) {
         let record = gateway.scripts.runHistory[script.procedure.name]
@@ -117,14 +146,30 @@ struct CommandSender {
 
         if handler.pipelineOrder.orderingOfCommandsInFlight == .mutation {
             perform(.sendScriptThroughLog(script, at: .amongCommands))
-        } else if record.isPresumedReadOnly, handler.pipelineOrder.inFlightCommandCount == 1,
-            let (outcome, shard) = service.answerInline(script.procedure)
+        } else if record.isPresumedReadOnly, !script.runsAcrossShards, handler.pipelineOrder.mayRunScriptInline,
+            let (answer, shard) = service.answerInline(script.procedure)
         {
             handler.recordCommandShard(script.replySequence, to: shard)
-            handleReply(.outcome(outcome), for: script)
+            handle(answer, for: script)
         } else {
             handler.pipelineOrder.holdBack(script)
         }
+    }
+
+    /// Replies with the answer of a script that has run inline, once its round has confirmed it and the scripts before it are answered.
+    private func handle(_ answer: InlineAnswer, for script: PendingScript) {
+        let reply = ServiceReply.outcome(answer.outcome)
+        if answer.confirmation == nil, handler.pipelineOrder.inFlightCommandCount == 1 { return handleReply(reply, for: script) }
+        handler.pipelineOrder.recordRunInline(script)
+        guard let confirmation = answer.confirmation else { return readOnlyAttemptEnded(script, with: reply) }
+        confirmation.whenSettled { [unowned confirmation] in
+            readOnlyAttemptEnded(script, with: confirmation.state == .confirmed ? reply : nil)
+        }
+    }
+
+    private func readOnlyAttemptEnded(_ script: PendingScript, with reply: ServiceReply?) {
+        handler.pipelineOrder.readOnlyAttemptEnded(script, with: reply)
+        if handler.isOpen { handler.scheduleProcessing() } else { sendHeldCommandsIfReady() }
     }
 
     /// Resends a read that was too costly for the normal path, as a procedure that the leader runs like a script. The connection's later
@@ -141,10 +186,9 @@ struct CommandSender {
         let shard = service.execute(.command(.query(.script(ScriptRead(procedure)))), connection: connection) { reply in
             switch reply {
             // Do not retry through the log if the shard is unavailable: that attempt would only wait for the same timeout again.
-            case .outcome(.value), .failed(.unavailable): handler.pipelineOrder.readOnlyAttemptEnded(script, with: reply)
-            default: handler.pipelineOrder.readOnlyAttemptEnded(script, with: nil)
+            case .outcome(.value), .failed(.unavailable): readOnlyAttemptEnded(script, with: reply)
+            default: readOnlyAttemptEnded(script, with: nil)
             }
-            if handler.isOpen { handler.scheduleProcessing() } else { sendHeldCommandsIfReady() }
         }
         handler.recordCommandShard(script.replySequence, to: shard)
     }

@@ -7,7 +7,8 @@ import DecreeShardState
 import NIOCore
 
 /// The fast path for short reads: answers them synchronously from the local SQLite file of a shard that this node leads, even if another
-/// event loop runs that shard (docs/internals/reads.md). The reply goes straight to the output buffer, bypassing the `ActionDispatcher`.
+/// event loop runs that shard (docs/internals/reads.md). The reply bypasses the `ActionDispatcher`. Under a lease it goes straight to the
+/// output buffer, and otherwise to `HeldReplies`.
 ///
 /// A method that returns false has done nothing, and the read is then dispatched like any other command.
 final class InlineReadPath {
@@ -16,7 +17,7 @@ final class InlineReadPath {
 
     private let gateway: Gateway
     private let replies: ReplyWriter
-    private var lastLeaseCheck: CachedLeaseCheck?
+    private var lastPermitCheck: CachedPermitCheck?
     /// Holds the key of the current `GET`. It is reused, so that a `GET` allocates nothing.
     private var keyBuffer: [UInt8] = []
     /// Returns whether the node's memory limit allows a reply of this size. It is not called while the client's buffered replies are too
@@ -31,12 +32,15 @@ final class InlineReadPath {
         self.replies = replies
     }
 
-    /// The index of the shard that answered the last inline read.
-    var shardOfLastRead: Int? { lastLeaseCheck?.shardOrdinal }
+    /// Whether the last reply has gone to `HeldReplies`.
+    var isLastReplyHeld: Bool { !replies.heldReplies.isEmpty }
 
-    /// Makes the next read check the leader's lease again. A check is valid only for the reads that arrived before it, so this is called
+    /// The index of the shard that answered the last inline read.
+    var shardOfLastRead: Int? { lastPermitCheck?.shardOrdinal }
+
+    /// Makes the next read check the replica's `ReadPermit` again. A check is valid only for the reads that arrived before it, so this is called
     /// before each batch of requests, and before each command that does not take the inline fast path.
-    func discardLeaseCheck() { lastLeaseCheck = nil }
+    func discardPermitCheck() { lastPermitCheck = nil }
 
     /// Answers `GET` by writing the value straight from storage to the output buffer, without an intermediate copy.
     func tryAnswerGet(key argument: UnsafeRawBufferPointer, _ client: ClientState) -> Bool {
@@ -49,13 +53,14 @@ final class InlineReadPath {
             keyBuffer.withUnsafeMutableBytes { $0.copyMemory(from: argument) }
         }
         let key = client.database.stored(keyBuffer)
-        gateway.service.updateCachedLeaseCheck(of: key, &lastLeaseCheck)
-        guard let table = lastLeaseCheck?.leasedLocalTable else { return false }
+        gateway.service.updateCachedPermitCheck(of: key, &lastPermitCheck)
+        guard let table = lastPermitCheck?.localTable else { return false }
         let version = client.protocolVersion
         return table.withStringValue(of: key) { value in
             gateway.counters.countKeyspaceLookup(isHit: value != nil)
             lastReplyByteCount = value?.count ?? 0
-            replies.append(string: value, version)
+            guard prepareToHold(for: table, client) else { return replies.append(string: value, version) }
+            replies.heldReplies.append(string: value, of: key, version)
         }
     }
 
@@ -72,8 +77,8 @@ final class InlineReadPath {
     }
 
     private func tryAnswer(_ query: Query, of key: Key, _ form: ReplyForm, _ client: ClientState) -> Bool {
-        gateway.service.updateCachedLeaseCheck(of: key, &lastLeaseCheck)
-        guard let outcome = lastLeaseCheck?.leasedLocalTable?.answer(query) else { return false }
+        gateway.service.updateCachedPermitCheck(of: key, &lastPermitCheck)
+        guard let table = lastPermitCheck?.localTable, let outcome = table.answer(query) else { return false }
         lastReplyByteCount = ServiceReply.outcome(outcome).byteCount
         guard fitsInOutput(lastReplyByteCount) else { return false }
         gateway.counters.countHitOrMiss(of: outcome)
@@ -81,7 +86,19 @@ final class InlineReadPath {
         if case .error(let text) = reply {
             gateway.latencyRecorder.countErrorReply(text.utf8, command: client.lastCommand?.statisticsIndex)
         }
-        replies.append(reply, client.protocolVersion)
+        if prepareToHold(for: table, client) {
+            replies.heldReplies.append(reply, to: query, in: form, client.protocolVersion)
+        } else {
+            replies.append(reply, client.protocolVersion)
+        }
+        return true
+    }
+
+    /// Returns whether the reply from this table has to be held, because it or an earlier one waits for a round.
+    private func prepareToHold(for table: PermittedTable, _ client: ClientState) -> Bool {
+        guard table.confirmation != nil || !replies.heldReplies.isEmpty else { return false }
+        replies.heldReplies.beginRunIfNew(
+            awaiting: table.confirmation, shard: shardOfLastRead ?? 0, client.protocolVersion, at: client.lastRequestAt)
         return true
     }
 

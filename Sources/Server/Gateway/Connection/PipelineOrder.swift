@@ -114,6 +114,11 @@ package struct PipelineOrder {
             && inFlightCommandCount > heldReads.count + inFlightLoggedReadCount + inFlightProcedureCount
     }
 
+    /// Whether the script that has just begun may run inline: all commands before it have done so too, and only wait for their rounds.
+    var mayRunScriptInline: Bool {
+        inFlightCommandCount == scriptsSentAsReads.count + 1 && scriptsSentAsReads.last?.hasRunInline != false
+    }
+
     /// Whether a `PUBLISH` is held back behind earlier writes. A later script or transaction then has to wait, because its own messages
     /// could otherwise be published before that one.
     var hasHeldBackPublish: Bool { !heldPublications.isEmpty }
@@ -155,6 +160,12 @@ package struct PipelineOrder {
         inFlightProcedureCount -= 1
         if script.state == .needsLogEntry { loggedProcedureCount -= 1 }
         invariant(0 <= loggedProcedureCount && loggedProcedureCount <= inFlightProcedureCount, "a script ends once")
+    }
+
+    /// Records a script that has run inline, and whose reply has to wait. From here on it is treated like one that was sent as a read.
+    mutating func recordRunInline(_ script: PendingScript) {
+        script.hasRunInline = true
+        scriptsSentAsReads.append(script)
     }
 
     /// Records the result of a script that was sent as a read, bypassing the log. `reply` is nil if that attempt has failed, for example

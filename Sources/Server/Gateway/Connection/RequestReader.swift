@@ -41,7 +41,7 @@ final class RequestReader {
         case incompleteOrBeingParsed
         /// The request was empty, and gets no reply.
         case emptyRequest
-        /// The request was a short read that the fast path has already answered. Its reply is in the output buffer.
+        /// The request was a short read that the fast path has already answered. Its reply is in the output buffer, or is held.
         case answeredInline
         case action(Action)
     }
@@ -96,7 +96,7 @@ final class RequestReader {
         if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.sendToMonitors(arguments, of: client) }
         guard let action else {
             currentRequest.startedAt = gateway.latencyRecorder.recordInlineReplyReturningNow(
-                arguments, since: currentRequest.startedAt, client, readFromShard: reads.shardOfLastRead)
+                arguments, since: currentRequest.startedAt, client, readFromShard: reads.shardOfLastRead, isHeld: reads.isLastReplyHeld)
             return .answeredInline
         }
         handler.waitingRequests.keepArgumentsForACLRecheck(arguments, of: action, gateway)

@@ -76,6 +76,13 @@ enum Action {
         }
     }
 
+    var alwaysWaitsForEarlierReads: Bool {
+        switch self {
+        case .mutation, .blockingCommand, .procedure: true
+        default: false
+        }
+    }
+
     var mayReadOrWriteData: Bool {
         switch self {
         case .query, .watch, .listMatchingKeys, .replyAfterEarlierWrites: true

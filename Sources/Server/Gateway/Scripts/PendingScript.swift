@@ -22,6 +22,7 @@ final class PendingScript {
     /// not have cached yet.
     var hasNeverRunBefore = false
     var runsAcrossShards = false
+    var hasRunInline: Bool = false
     var procedure: Procedure
     let replySequence: Int
     /// For a transaction: what the gateway has to do for each queued request after the commit, such as a `SELECT`. An element is nil if the

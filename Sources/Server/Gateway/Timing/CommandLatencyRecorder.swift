@@ -8,7 +8,8 @@ struct CommandInFlight {
     let startedAt: NIODeadline
     let kind: CommandLatencyClass
     /// The number that identifies the command, such as `GET`, in the per-command statistics (`CommandSpecification.statisticsIndex`).
-    let statisticsIndex: Int
+    /// Nil for a repeated read, which they have already counted.
+    let statisticsIndex: Int?
     /// The index of the command's shard among the cluster's shards. Nil if the command concerns several shards or none.
     var shardIndex: Int?
     /// The command's estimated cost, which `AdmissionControl` counts until the reply. It is 0 for blocking commands.
@@ -57,12 +58,20 @@ final class CommandLatencyRecorder {
         if isBatchScheduled { cachedClockReading = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
         latencyMetrics.add(nanoseconds: nanoseconds, command.kind, shard: command.shardIndex)
-        commandStatistics.recordCall(latencyNanoseconds: nanoseconds, commandIndex: command.statisticsIndex)
+        if let index = command.statisticsIndex { commandStatistics.recordCall(latencyNanoseconds: nanoseconds, commandIndex: index) }
         // Leave blocking commands such as `BLPOP` out of `LATENCY`, because their clients have asked to wait. Only they have 0 work units.
         if command.admissionWorkUnits > 0 { recordLatencyEventIfSlow(nanoseconds) }
         if slowLogSettings.isSlow(nanoseconds: nanoseconds), let client, let request = command.requestCopyForSlowLog {
             addToSlowLog(request.arguments, nanoseconds, client)
         }
+    }
+
+    /// Records the latency of inline reads whose replies have waited for a round. The slow log and the statistics of each command leave
+    /// that wait out.
+    func recordHeldReads(of run: HeldReplies.Run) {
+        let nanoseconds = (eventLoop.now - run.startedAt).nanoseconds
+        for _ in 0..<run.readCount { latencyMetrics.add(nanoseconds: nanoseconds, .read, shard: run.shard) }
+        recordLatencyEventIfSlow(nanoseconds)
     }
 
     private func recordLatencyEventIfSlow(_ nanoseconds: Int64) {
@@ -80,15 +89,15 @@ final class CommandLatencyRecorder {
     func recordFailure(_ failure: ServiceFailure) { latencyMetrics.addFailure(failure) }
 
     /// Records the latency of a request that was answered as soon as it was parsed, without waiting for anything. Returns the current time,
-    /// so that the caller need not read the clock again for the next request.
+    /// so that the caller need not read the clock again for the next request. If the reply `isHeld`, `recordHeldReads` completes the record.
     func recordInlineReplyReturningNow(
-        _ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readFromShard shard: Int? = nil
+        _ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readFromShard shard: Int? = nil, isHeld: Bool = false
     )
         -> NIODeadline
     {
         let now = eventLoop.now
         let nanoseconds = (now - start).nanoseconds
-        latencyMetrics.add(nanoseconds: nanoseconds, shard == nil ? .other : .read, shard: shard)
+        if !isHeld { latencyMetrics.add(nanoseconds: nanoseconds, shard == nil ? .other : .read, shard: shard) }
         if shard != nil { recordLatencyEventIfSlow(nanoseconds) }
         if let command = client.lastCommand {
             commandStatistics.recordCall(latencyNanoseconds: nanoseconds, commandIndex: command.statisticsIndex)

@@ -44,6 +44,7 @@ final class LoopReplicas {
         let now = BootClock.now
         elections.recordNodeStartup(took: now - context.storage.directoryLockedAt, at: now)
         shards.heartbeats = shards.transport.map(makeHeartbeats)
+        shards.rounds = shards.transport.map(makeRounds)
     }
 
     func makeHost() -> ShardHost {
@@ -73,6 +74,14 @@ final class LoopReplicas {
             })
     }
 
+    private func makeRounds(_ transport: PeerTransport) -> RoundExchange {
+        let timing = LoopTiming(iterationEndBatcher: iterationEndBatcher, sharedTimer: sharedTimer)
+        timing.onDeadline = { [unowned shards] in shards.rounds?.timerFired() }
+        return RoundExchange(
+            process: timing.random(), roles: context.roles, now: { BootClock.now }, wake: timing.wake,
+            send: { [unowned transport] in transport.send(.round($0), to: $1) })
+    }
+
     /// Wraps `completion` so that it can be called on any thread, and runs on this loop.
     private func bindToLoop<Value: Sendable>(_ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
         let bound = NIOLoopBound<(Value) -> Void>(completion, eventLoop: eventLoop)
@@ -98,8 +107,8 @@ extension LoopReplicas: ShardHostPort {
             table: replica.table,
             snapshots: replica.snapshots,
             procedures: context.scripts.port(for: settings.possiblyServedKeyRanges, on: eventLoop), network: network, timing: timing,
-            client: client, elections: elections, leases: context.leases, ordinal: ordinal)
-        shards.crossLoopReads[ordinal] = CrossLoopReadHandle(lease: server.readLease, table: replica.table)
+            client: client, rounds: shards.roundBatcher, elections: elections, leases: context.leases, ordinal: ordinal)
+        shards.crossLoopReads[ordinal] = CrossLoopReadHandle(permit: server.readPermit, table: replica.table)
         publishClusterIdentity(of: server)
         timing.onIterationEnd = { [unowned shards] in shards.withServer(ordinal) { $0.endEventLoopIteration() } }
         timing.onDeadline = { [unowned shards] in shards.withServer(ordinal) { $0.wakeTimerFired() } }

@@ -15,6 +15,7 @@ struct NodeContext: Sendable {
     let disk: DiskUsage
     let scripts: ScriptEngine
     let leases = SharedLeases(process: .random(in: .min ... .max))
+    let roles = PublishedRoles()
     let encryption: Encryption?
     let sharedInfo: SharedNodeInfo
     let clusterFileText: String

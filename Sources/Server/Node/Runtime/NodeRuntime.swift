@@ -87,7 +87,7 @@ final class NodeRuntime {
             description: context.groups.cluster, node: context.node.id, eventLoop: shards.loop.eventLoop, encryption: context.encryption,
             handlers: TransportHandlers(
                 onEnvelope: { shards.received($0, $1) }, onServiceMessage: { shards.received($0, from: $1, $2) },
-                onNodeMessage: { shards.heartbeats?.received($0, from: $1) },
+                onNodeMessage: { shards.received($0, from: $1) },
                 onBroadcast: { message, _ in shards.gateway?.handleBroadcast(message) },
                 onStreamsChanged: { shards.connectedPeersChanged(with: $0) },
                 onConnected: {
@@ -189,6 +189,7 @@ final class NodeRuntime {
         gateway.pubSub?.setPeers(nodes: [])
         mailbox.stopNotifying()
         replicas.stop()
+        shards.rounds?.stop()
         localCommands.stop()
         // Fail all pending work. An uncalled completion is part of a retain cycle, and would leak the whole node.
         for server in shards.servers { server.abandonOperatorTasks() }

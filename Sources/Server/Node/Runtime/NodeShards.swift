@@ -5,6 +5,7 @@ import DecreeReplica
 import DecreeRouting
 import DecreeShardState
 import DecreeTransport
+import NIOCore
 
 /// One event loop's shards, local and remote, by their ordinals in `NodeGroups`. It dispatches their work: peer messages, storage
 /// completions and timers. It delivers pending completions before any other work, because they do not always wake the event loop. Confined
@@ -14,12 +15,17 @@ final class NodeShards: LoopMember {
     let members: PerLoop<NodeShards>
     let table: GroupTable
     private let mailbox: StorageMailbox
+    private let roles: PublishedRoles
     weak var host: ShardHost?
-    /// This property and the next three are set only on the first loop.
+    /// This property and the next four are set only on the first loop.
     unowned var transport: PeerTransport?
     weak var roleStatusNotifier: RoleStatusNotifier?
     weak var unreachableShardProbe: UnreachableShardProbe?
     var heartbeats: NodeHeartbeats?
+    var rounds: RoundExchange?
+    private(set) lazy var roundBatcher = RoundBatcher(
+        roles: roles, runAtEndOfIteration: { [eventLoop = loop.eventLoop.assumeIsolated()] in eventLoop.execute($0) },
+        beginRound: { [unowned self] in beginRound(for: $0, completion: $1) })
     /// The handles through which other event loops read this loop's replicas directly, by ordinal.
     var crossLoopReads: [Int: CrossLoopReadHandle] = [:]
 
@@ -29,6 +35,7 @@ final class NodeShards: LoopMember {
         table = GroupTable(context.groups, loopIndex: loop.index)
         table.reopeningOrdinals = Set(context.storage.closedReplicas.ordinals.filter(table.owns))
         mailbox = context.mailboxes[loop.index]
+        roles = context.roles
         members.add(self, on: loop)
     }
 
@@ -76,6 +83,21 @@ final class NodeShards: LoopMember {
         guard owns(ordinal) else { return forwardUnlessFull(to: loopIndexes[ordinal]) { $0.received(message, from: node, shard) } }
         loop.runPostedWork()
         table.dispatch(message, from: node, ordinal) { withServer(ordinal) { $0.received(message, from: node) } }
+    }
+
+    func received(_ message: NodeMessage, from node: NodeID) {
+        if case .round(let message) = message { rounds?.received(message, from: node) } else { heartbeats?.received(message, from: node) }
+    }
+
+    /// Has the first loop begin a round. The rounds that it gets from all loops in one iteration share a datagram.
+    private func beginRound(for quorums: [ShardQuorum], completion: @escaping (_ index: Int, _ isConfirmed: Bool) -> Void) {
+        if let rounds { return rounds.begin(for: quorums, completion: completion) }
+        let completion = NIOLoopBound(completion, eventLoop: loop.eventLoop)
+        on(LoopPlacement.firstLoop) { [origin = loop.index] first in
+            first.rounds?.begin(for: quorums) { [unowned first] index, isConfirmed in
+                first.on(origin) { _ in completion.value(index, isConfirmed) }
+            }
+        }
     }
 
     func connectedPeersChanged(with nodes: [NodeID]) {

@@ -21,11 +21,11 @@ extension NodeShards: OtherLoopsPort {
 
 /// What another event loop needs to read a replica's table by itself.
 final class CrossLoopReadHandle: Sendable {
-    let lease: ReadLease
+    let permit: ReadPermit
     let table: TableStore
 
-    init(lease: ReadLease, table: TableStore) {
-        self.lease = lease
+    init(permit: ReadPermit, table: TableStore) {
+        self.permit = permit
         self.table = table
     }
 }
@@ -68,7 +68,9 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
         }
     }
 
-    func tableForLeaseReads() -> LeasedTable? { crossLoopReads.flatMap { $0.lease.leasedTableIfValid(wrapping: $0.table, self) } }
+    func tableForInlineReads() -> PermittedTable? {
+        crossLoopReads.flatMap { $0.permit.permittedTable($0.table, self, batcher: shards.roundBatcher) }
+    }
 
     /// Holds the completion in a struct. A closure passed directly as a generic argument would be wrapped in another closure.
     private struct PendingCall {

@@ -76,7 +76,7 @@ package final class ShardHost {
     /// The last phase of a configuration change: routes commands to the new shards. All loops must have finished `prepare`.
     package func routeToNewShards() {
         table.router?.switchClusterMap(cluster, shards: executors)
-        table.gateway?.readConsistencyName = cluster.settings.reads.rawValue
+        table.gateway?.readConsistencyName = (cluster.settings.reads ?? .byDefault()).rawValue
         table.gateway?.handleShardMapChange()
     }
 

@@ -387,6 +387,8 @@ final class CrossShardRowView: CrossShardRowSource {
         let silent = reads.keys.filter(shardLinks.isUnresponsive).sorted()
         guard silent.isEmpty else { return recordReadFailure(.unresponsiveShards(silent), onFailure) }
         shardReadCount += reads.count
+        var reads = reads
+        for shard in reads.keys where readRecordByShard[shard] != nil && !transactionAttempt.hasLocks { reads[shard]?.mayBeStale = true }
         let askedAt = shardLinks.clock.now()
         let read = ReadInFlight(shards: reads.keys.sorted(), since: askedAt, onFailure: onFailure)
         readInFlight = read

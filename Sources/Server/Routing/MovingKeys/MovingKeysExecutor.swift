@@ -85,8 +85,8 @@ final class MovingKeysExecutor: CommandExecutor {
         }
     }
 
-    func tableForLeaseReads() -> LeasedTable? { routeViaLeaders.canBeBypassed ? destinationExecutor().tableForLeaseReads() : nil }
-    func answerInline(_ procedure: Procedure) -> Outcome? {
+    func tableForInlineReads() -> PermittedTable? { routeViaLeaders.canBeBypassed ? destinationExecutor().tableForInlineReads() : nil }
+    func answerInline(_ procedure: Procedure) -> InlineAnswer? {
         routeViaLeaders.canBeBypassed ? destinationExecutor().answerInline(procedure) : nil
     }
 

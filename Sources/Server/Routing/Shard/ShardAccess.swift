@@ -1,4 +1,4 @@
-package import DecreeCommands
+import DecreeCommands
 import DecreeInvariants
 package import DecreePaxos
 package import DecreeReplica
@@ -106,7 +106,7 @@ package final class ShardAccess {
         switch message {
         case .propose(let session, let sequence, _, _):
             network.send(.refused(session: session, sequence: sequence, refusal), to: node, shard: shard)
-        case .query(let token, _, _): network.send(.queryRefused(token: token, refusal), to: node, shard: shard)
+        case .query(let token, _, _, _): network.send(.queryRefused(token: token, refusal), to: node, shard: shard)
         case .snapshotWanted: network.send(.snapshotUnavailable, to: node, shard: shard)
         case .leads:
             leader = node
@@ -166,8 +166,8 @@ extension ShardAccess: CommandExecutor {
         }
     }
 
-    package func tableForLeaseReads() -> LeasedTable? { localReplicaServer?.tableForLeaseReads() }
-    package func answerInline(_ procedure: Procedure) -> Outcome? { localReplicaServer?.answerInline(procedure) }
+    package func tableForInlineReads() -> PermittedTable? { localReplicaServer?.tableForInlineReads() }
+    package func answerInline(_ procedure: Procedure) -> InlineAnswer? { localReplicaServer?.answerInline(procedure) }
 
     package func setKeyChangeReporting(_ isWanted: Bool) {
         reportsKeyChanges = isWanted

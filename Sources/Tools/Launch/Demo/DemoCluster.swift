@@ -86,12 +86,12 @@ package enum DemoCluster {
         let change: String =
             isOn
             ? "Let only the leader answer reads, and try again. Writes then wait for a majority only:"
-            : "Let every datacenter answer reads, just as current, and try again. Writes then wait for all three:"
+            : "Trust the clocks, let every datacenter answer reads, and try again. Writes then wait for all three:"
         return """
 
             A round trip between datacenters takes \(distance) ms. Feel it, with 20 commands each:
-              \(clients[0]) GET a:1      # beside the leader: no round trip
-              \(far) GET a:1      # far from it: \(isOn ? "none either, with reads: everywhere" : "one round trip each")
+              \(clients[0]) GET a:1      # beside the leader: \(isOn ? "no round trip" : "one round trip each, to confirm that it still leads")
+              \(far) GET a:1      # far from it: \(isOn ? "none either, with reads: everywhere" : "one round trip each, too")
               \(far) INCR a:n     # a write: \(isOn ? "one and a half round trips" : "one round trip, from any datacenter")
             \(change)
               \(isOn ? "sed -i '/^reads:/d'" : "echo 'reads: everywhere' >>") \(file)

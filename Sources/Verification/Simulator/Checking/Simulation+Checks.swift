@@ -29,7 +29,7 @@ extension Simulation {
             }
             problems += calls.effects(of: servers(ofShard: ordinal).flatMap { chosen[$0].effective() })
             problems += calls.localReads(
-                stalenessMax: cluster.settings.stalenessMax + (options.scenario?.unseenTime ?? .zero),
+                stalenessMax: cluster.settings.stalenessMax + (options.scenario?.unseenTime ?? .zero) + clockSlip,
                 clockErrorPerMille: clockErrorPerMille)
             problems += calls.linearizability()
             problems += expiryProblems(ofShard: ordinal)
@@ -45,7 +45,9 @@ extension Simulation {
 
     /// Checks that no key with a TTL is left. Every TTL has run out since the last write, unless the group's clock was ahead at some point.
     private func expiryProblems(ofShard ordinal: Int) -> [String] {
-        guard !options.changesMembers && !options.isWholeNode || clocksAreRightUntil == .distantFuture else { return [] }
+        guard !options.changesMembers && !options.isWholeNode && clockSlip == .zero || clocksAreRightUntil == .distantFuture else {
+            return []
+        }
         guard !isRemoved(ordinal), let table = try? chosen[ordinal].reference(through: chosen[ordinal].lastSlot) else { return [] }
         let left = table.rows.rows.filter { $0.expiresAt != nil }.map { String(decoding: $0.key, as: UTF8.self) }
         return left.isEmpty ? [] : ["expiry: \(left.joined(separator: ", ")) has not been deleted"]

@@ -4,12 +4,17 @@ import DecreeReplica
 import DecreeSharding
 
 extension Simulation {
-    /// Whether reads may use leases, and the clocks keep the bound that leases need. A run that switches begins with leases.
-    var areLeasesSafe: Bool { cluster.settings.reads != .quorum && now >= clocksKeptBoundSince }
+    /// Whether any read of this run may use a lease. The last release does so by default.
+    var mayUseLeases: Bool {
+        options.switchesReads || (cluster.settings.reads ?? .byDefault(at: startsWithLastRelease ? .floor : .newest)) != .quorum
+    }
+
+    /// Whether reads may use leases, and the clocks keep the bound that leases need.
+    var areLeasesSafe: Bool { mayUseLeases && now >= clocksKeptBoundSince }
 
     /// Whether plain reads may be stale, because they use leases while clocks break the bound. Scenarios get no such exception: some exist
     /// to show stale reads.
-    var mayReadsBeStale: Bool { cluster.settings.reads != .quorum && now < clocksKeptBoundSince && options.scenario == nil }
+    var mayReadsBeStale: Bool { mayUseLeases && now < clocksKeptBoundSince && options.scenario == nil }
 
     func leads(_ ballot: Ballot, knowing known: Slot, shard ordinal: Int) {
         statistics.leaderships += 1
@@ -79,7 +84,10 @@ extension Simulation {
 
     /// Checks a replica that holds a lease. `shown` is the highest slot that any replica considers chosen.
     private func leaseProblem(_ ordinal: Int, _ settings: ShardServer.Settings, _ report: ShardReport, shown: Slot) -> String? {
-        if settings.cluster.reads == .quorum { return "leases: one is held, where reads ask a quorum" }
+        if (settings.cluster.reads ?? .byDefault(at: report.featureLevel)) == .quorum {
+            let isOnlyVoter = report.holdsLeaderLease && votes[ordinal].isQuorum(1, at: report.chosenUpTo.next)
+            return isOnlyVoter ? nil : "leases: one is held, where reads ask a quorum"
+        }
         if report.holdsReadLease, report.incarnation.isWitness { return "witnesses: \(settings.localNode) holds a read lease" }
         guard areLeasesSafe else { return nil }
         // A new leader has its lease before it answers reads.

@@ -59,7 +59,7 @@ final class Scan {
         }
         if next != 0 { return self.next(from: next) }
         // A page may be stale if a lease can't be trusted.
-        if simulation.cluster.settings.reads != .quorum, startedAt < simulation.clocksKeptBoundSince { return }
+        if simulation.mayUseLeases, startedAt < simulation.clocksKeptBoundSince { return }
         for key in due {
             let count = found.count { $0 == key }
             if count != 1, count == 0 || !simulation.options.movesKeys {

@@ -40,9 +40,7 @@ struct ClockPauses {
             process.clockHasChanged()
             process.resume()
             // These reads reach the node before any message of its peers.
-            for key in ["r0", "r1", "r2", "c0"] {
-                simulation.ask(ClientRequest(input: .get, key: simulation.letter(ofShard: 0) + ":" + key), at: node)
-            }
+            simulation.readRegisters(ofShard: 0, at: node)
         }
     }
 }

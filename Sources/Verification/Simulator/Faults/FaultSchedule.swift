@@ -43,6 +43,10 @@ final class FaultSchedule: FaultSource {
         if simulation.options.hasBadPages, !kinds.isEmpty {
             kinds += repeatElement(FaultKind.ofPages, count: 1 + kinds.count / 12).joined()
         }
+        if !kinds.isEmpty, case let wild = WildClocks.faults(for: simulation, besides: kinds.count), !wild.isEmpty {
+            kinds += wild
+            simulation.clocksKeptBoundSince = .distantFuture
+        }
         self.kinds = kinds
         schedule = simulation.faultRandom
         simulation.areElectionsCrowded = simulation.faultRandom.isTrue(perMille: 300)
@@ -53,7 +57,7 @@ final class FaultSchedule: FaultSource {
     }
 
     /// Adapts the drawn faults to whole nodes. Their clients rely on linearizable reads, and a new shard needs all its nodes. So no clock
-    /// breaks the bound, and no node is lost. Most runs have no wall clock jumps, so that TTLs can be checked. Some have no faults, so that
+    /// breaks the bound of leases, and no node is lost. Most runs have no wall clock jumps, so that TTLs can be checked. Some have no faults, so that
     /// their clients get much done. Others repeat a fault that makes nodes resend their commands, or that leaves clients with a deposed
     /// leader.
     private static func kindsForWholeNodes(_ drawn: [FaultKind], seed: UInt64) -> [FaultKind] {
@@ -156,6 +160,8 @@ final class FaultSchedule: FaultSource {
         case .network: strikeNetwork(kind, node.id, other.id)
         case .disk: strikeDisk(kind, node)
         case .rest: strikeAtRest(kind, FaultKind.ofPages.contains(kind) ? node : any, shard: shard)
+        case .clock where kind == .frozenMachine: WildClocks(faults: self).freeze(node, shard: shard)
+        case .clock where kind == .wildClock: WildClocks(faults: self).disturbClock(of: node)
         case .clock: strikeClock(kind, any)
         case .holder: strikeHolder(kind, shard: shard)
         case .leadership where kind == .contestedLease:

@@ -22,7 +22,9 @@ extension Simulation {
 }
 
 extension ReadMode {
-    static func drawn(_ random: inout SeededRandom) -> ReadMode { random.pick([.everywhere, .everywhere, .everywhere, .lease, .quorum]) }
+    static func drawn(_ random: inout SeededRandom) -> ReadMode {
+        random.pick([.everywhere, .everywhere, .everywhere, .lease, .quorum, .quorum])
+    }
 }
 
 extension SimulatedNode {
@@ -37,7 +39,7 @@ extension SimulatedNode {
         process?.perform { [unowned self] in
             guard let shard = process?.shards[ordinal], shard.server.settings.cluster != settings(ofShard: ordinal) else { return }
             let former = shard.server.settings
-            simulation.note("\(shard.label) switches to reads: \(settings(ofShard: ordinal).reads)")
+            simulation.note("\(shard.label) switches to reads: \(mode)")
             simulation.count("reads switched")
             shard.server.updateSettings(
                 ShardServer.Settings(

@@ -11,8 +11,11 @@ final class AccessProcess {
     var shard: ShardAccess?
     private var isIterationRequested = false
     private var wakeNumber = 0
+    private var wakesAt: Instant = .distantFuture
 
     init(_ process: NodeProcess) { self.process = process }
+
+    func clockHasChanged() { wake(at: wakesAt) }
 
     private func perform(at instant: Instant, _ body: @escaping (AccessProcess) -> Void) {
         process.simulation.agenda.add(at: instant) { [weak self] in
@@ -49,9 +52,12 @@ extension AccessProcess: TimingPort {
 
     func wake(at instant: Instant) {
         wakeNumber += 1
+        wakesAt = instant
         guard instant != .distantFuture else { return }
         perform(at: process.node.wakeTime(for: instant)) { [number = wakeNumber] access in
-            if access.wakeNumber == number { access.shard?.handleTimerFired() }
+            guard access.wakeNumber == number else { return }
+            access.wakesAt = .distantFuture
+            access.shard?.handleTimerFired()
         }
     }
 }

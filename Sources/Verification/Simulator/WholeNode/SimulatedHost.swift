@@ -49,8 +49,6 @@ final class SimulatedHost {
         mapDriver.poll(after: .zero)
     }
 
-    func release() { replicas.release() }
-
     // MARK: Messages
 
     func received(_ envelope: Envelope, _ shard: ShardID) {

@@ -16,7 +16,6 @@ final class SimulatedReplicas {
     private unowned let simulation: Simulation
     private let table: GroupTable
     private let front: SimulatedGateway
-    private var accesses: [AccessProcess] = []
 
     init(_ process: NodeProcess, table: GroupTable, front: SimulatedGateway) {
         self.process = process
@@ -24,9 +23,6 @@ final class SimulatedReplicas {
         self.front = front
         simulation = process.simulation
     }
-
-    /// Drops the `ShardAccess` objects once the process has ended.
-    func release() { for access in accesses { access.shard = nil } }
 
     private var node: SimulatedNode { process.node }
 
@@ -51,7 +47,7 @@ extension SimulatedReplicas: ShardHostPort {
         let access = AccessProcess(process)
         let shard = ShardAccess(settings: settings, network: access, timing: access)
         access.shard = shard
-        accesses.append(access)
+        process.accesses.append(access)
         return shard
     }
 
@@ -131,9 +127,9 @@ private final class WeakExecutor: CommandExecutor {
         target.execute(command, isLocal: isLocal, connection: connection, completion: completion)
     }
 
-    func tableForLeaseReads() -> LeasedTable? { target?.tableForLeaseReads() }
+    func tableForInlineReads() -> PermittedTable? { target?.tableForInlineReads() }
 
-    func answerInline(_ procedure: Procedure) -> Outcome? {
+    func answerInline(_ procedure: Procedure) -> InlineAnswer? {
         onCommand()
         return target?.answerInline(procedure)
     }

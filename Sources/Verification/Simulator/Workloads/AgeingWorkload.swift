@@ -87,7 +87,7 @@ final class AgeingWorkload: NodeWorkload {
         let simulation = program.simulation
         let answeredAt = program.now
         let bound = simulation.cluster.settings.stalenessMax
-        try program.sleep { program.now > answeredAt + bound * 1000 / (1000 - simulation.clockErrorPerMille) }
+        try program.sleep { program.now > answeredAt + simulation.clockSlip + bound * 1000 / (1000 - simulation.clockErrorPerMille) }
         for node in simulation.nodes.shuffled(using: &program.random) {
             let local = ClientConnection(program, database: space.database, at: node, readsLocally: true)
             for (key, response) in zip(keys, try local.send(keys.map { Request(["GET", $0]) })) where response.isDone {

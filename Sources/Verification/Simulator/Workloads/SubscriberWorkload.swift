@@ -98,6 +98,6 @@ final class SubscriberWorkload: NodeWorkload {
     /// allows for their error.
     private func isOwed(_ message: Message, since: Instant, _ program: Program) -> Bool {
         let error = (program.now.nanoseconds - since.nanoseconds) * 2 * program.simulation.clockErrorPerMille / 1_000
-        return message.isAcknowledged && message.sentAt.nanoseconds > since.nanoseconds + error
+        return message.isAcknowledged && message.sentAt.nanoseconds > since.nanoseconds + error + program.simulation.clockSlip.nanoseconds
     }
 }

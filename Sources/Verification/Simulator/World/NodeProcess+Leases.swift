@@ -14,6 +14,7 @@ extension NodeProcess {
     }
 
     func received(_ message: NodeMessage, from sender: NodeID) {
+        if case .round(let message) = message { return rounds.received(message, from: sender) }
         carryOut(leases.received(message, from: sender, shards[0]))
         if case .heartbeat(let heartbeat) = message, heartbeat.readGrants == nil { return }
         for shard in replicas { simulation.checkLease(shard.ordinal, of: shard.server) }

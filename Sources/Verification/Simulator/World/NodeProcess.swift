@@ -22,6 +22,8 @@ final class NodeProcess {
     private(set) lazy var front = SimulatedGateway(self)
     /// Nil unless the run is one of whole nodes.
     private(set) var host: SimulatedHost?
+    /// Empty unless the run is one of whole nodes.
+    var accesses: [AccessProcess] = []
     private var environment: StorageEnvironment?
     private(set) var anyRouter: Router?
     /// Nil while the map is stale. Checks of requests for several shards rely on the last map.
@@ -29,6 +31,11 @@ final class NodeProcess {
     /// The node's election limiter, with limits scaled down so that a few shards reach them.
     let elections = ElectionLimiter(concurrentCandidatesMax: 1, heartbeatingLeadersMax: 4)
     let leases: SharedLeases
+    let roles = PublishedRoles()
+    private(set) lazy var rounds: RoundExchange = makeRounds()
+    private(set) lazy var roundBatcher: RoundBatcher = makeRoundBatcher()
+    /// Counts the requests for the timer of `rounds`. Only the last one fires.
+    var roundTimerNumber: Int = 0
     let reports = StorageReports()
     private(set) var isOver = false
     private(set) var isPaused = false
@@ -167,7 +174,10 @@ final class NodeProcess {
         for (ordinal, event) in reports.mailbox.takeCompletions() where !isOver { shards[ordinal].completed(event) }
     }
 
-    func clockHasChanged() { for shard in shards { shard.clockHasChanged() } }
+    func clockHasChanged() {
+        for shard in shards { shard.clockHasChanged() }
+        for access in accesses { access.clockHasChanged() }
+    }
 
     func beginReading(ofTable: Bool) {
         for shard in replicas {
@@ -235,7 +245,8 @@ final class NodeProcess {
 
     func release() {
         for shard in shards { shard.release() }
-        host?.release()
+        rounds.stop()
+        for access in accesses { access.shard = nil }
         front.release()
         host = nil
         shards = []

@@ -57,6 +57,7 @@ final class ShardProcess {
     var description: ShardDescription { simulation.cluster.shards[ordinal] }
     var node: SimulatedNode { process.node }
     var isWitness: Bool { simulation.isWitness(node, shard: ordinal) }
+    var hasLostVotes: Bool { node.damage?.lost.contains(ordinal) == true && !simulation.isKnown(node, shard: ordinal) }
     /// The number in the name of the table's file.
     var tableGeneration: UInt64 = 1
     var label: String { "\(node.id)/\(description.name)" }
@@ -151,7 +152,7 @@ final class ShardProcess {
             rolledUpTo: stores.appliedUpToAtOpen,
             earlierProcessesEndedBy: earlierProcessesEndedBy, ledger: self, table: self, snapshots: self,
             procedures: procedures(), network: self, timing: self, client: client,
-            elections: process.elections, leases: process.leases, ordinal: ordinal)
+            rounds: process.roundBatcher, elections: process.elections, leases: process.leases, ordinal: ordinal)
         openServer = server
         return server
     }
@@ -355,7 +356,7 @@ extension ShardProcess: NetworkPort {
     func flush() {}
 
     func send(_ envelope: Envelope, shard: ShardID) {
-        if node.damage?.lost.contains(ordinal) ?? false, envelope.message.isVote, !simulation.isKnown(node, shard: ordinal) {
+        if envelope.message.isVote, hasLostVotes {
             simulation.fail("votes: \(label) has lost its ledger, or what it held, and says \(envelope.message)")
         }
         if let problem = simulation.leases[ordinal].sends(envelope.message, by: node.acceptors[ordinal].voter), simulation.areLeasesSafe {
@@ -377,6 +378,7 @@ extension ShardProcess: NetworkPort {
 
     func send(_ message: ServiceMessage, to receiver: NodeID, shard: ShardID) {
         if isWitness, message.needsRows { simulation.fail("witnesses: \(label) has no rows, and sends \(message)") }
+        if case .query(_, _, _, let vote?) = message { checkVote(for: Ballot(round: vote.ballotRound, node: receiver)) }
         check(simulation.sizeProblem(message, to: receiver, shard: ordinal))
         simulation.transport.send(message, shard: shard, from: node, to: receiver)
         simulation.faults?.sent(message, by: node)

@@ -43,7 +43,8 @@ final class SimulatedTransport {
     }
 
     func send(_ message: NodeMessage, from sender: SimulatedNode, to receiver: NodeID) {
-        if sender.codec.hasNegotiatedVersion(of: receiver) { send(.node(message), from: sender, to: receiver) }
+        let isRound = if case .round = message { true } else { false }
+        if isRound || sender.codec.hasNegotiatedVersion(of: receiver) { send(.node(message), from: sender, to: receiver) }
     }
 
     private func send(_ section: Section, from sender: SimulatedNode, to receiver: NodeID, byStream: Bool = false) {
@@ -197,7 +198,7 @@ extension Section {
         switch self {
         case .envelope(let envelope, let shard): buffer.writeSection(envelope, shard: shard, version: version)
         case .service(let message, let shard): buffer.writeSection(message, shard: shard, version: version)
-        case .node(let message): buffer.writeSection(message)
+        case .node(let message): buffer.writeSection(message, version: version)
         case .link(let message): buffer.writeSection(message)
         case .broadcast(let message): buffer.writeSection(message)
         }

@@ -45,10 +45,13 @@ package final class Simulation {
     lazy var queues: [JobQueue] = cluster.shards.indices.map { JobQueue(self, ofShard: $0) }
     var tableHashes: [TableHashCheck]
     var leases: [LeaseCheck] = []
+    lazy var rounds: [RoundCheck] = cluster.shards.map { _ in RoundCheck() }
     var leadership = LeadershipCheck()
     lazy var freshness: [FreshnessCheck] = cluster.shards.map { _ in FreshnessCheck() }
     /// Before this moment, clocks may have exceeded the bound that leases need.
     var clocksKeptBoundSince = Instant.zero
+    /// The sum of all time that monotonic clocks have lost or gained through `WildClocks`.
+    var clockSlip: TimeSpan = .zero
     /// Nodes whose wall clocks have jumped, or do not keep time.
     private var wrongClocks: Set<NodeID> = []
     /// The wall clocks of a quorum may be wrong from this time on.
@@ -77,7 +80,7 @@ package final class Simulation {
     func clockJumps(at node: NodeID) {
         wrongClocks.insert(node)
         // If members change, this node may be a group's only member for a while.
-        if wrongClocks.count > nodes.count / 2 || options.changesMembers || options.isWholeNode {
+        if wrongClocks.count > nodes.count / 2 || clockSlip > .zero || options.changesMembers || options.isWholeNode {
             clocksAreRightUntil = min(clocksAreRightUntil, now)
         }
     }
@@ -223,7 +226,7 @@ extension ClusterDescription {
         let shardCount = handicap?.shardCount ?? options.shardCount ?? (options.scenario == nil ? usualShards : 1)
         var settings = ClusterSettings()
         if options.replacesAutomatically { settings.replacement = .automatic }
-        let drawnReads: ReadMode = random.isTrue(perMille: 700) ? .lease : .quorum
+        let drawnReads: ReadMode? = random.isTrue(perMille: 450) ? .lease : options.namesQuorumReads ? .quorum : nil
         settings.reads = options.reads ?? options.scenario?.reads ?? (options.hasReadLeases ? .everywhere : drawnReads)
         settings.requestTimeout = random.milliseconds(1_500...5_000)
         if handicap != nil { settings.requestTimeout = ClusterSettings().procedureTimeout }

@@ -87,6 +87,9 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Whether shards have `reads: everywhere`, at least some of them for some time.
     var hasReadLeases: Bool { reads.map { $0 == .everywhere } ?? (aimsAtDistance && draws(.readLeases, perMille: 550)) }
 
+    /// Whether a cluster without leases has `reads: quorum`, rather than the default. They differ beside the last release.
+    var namesQuorumReads: Bool { draws(.namedQuorumReads, perMille: 300) }
+
     /// Whether shards have different read modes, and switch them under load.
     var switchesReads: Bool { reads == nil && hasReadLeases && draws(.readSwitches, perMille: 450) }
 

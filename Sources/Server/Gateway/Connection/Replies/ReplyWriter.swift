@@ -1,3 +1,4 @@
+import DequeModule
 import DecreeCommands
 import DecreeRESP
 import DecreeRESPWriter
@@ -19,6 +20,7 @@ final class ReplyWriter {
     }
 
     var pendingReplies = PendingReplyRing()
+    let heldReplies = HeldReplies()
     /// The client that gets these replies. Nil until the gateway has admitted the connection.
     var client: ClientState?
     private(set) var output: ClientOutputBuffer
@@ -41,7 +43,10 @@ final class ReplyWriter {
     }
 
     /// The size of the replies and messages that are held in memory for the client.
-    var unsentBytes: Int { output.bytesInMemory + pendingReplies.storedAnswerBytes + heldPushes.readableBytes }
+    var unsentBytes: Int { output.bytesInMemory + pendingReplies.storedAnswerBytes + heldReplies.byteCount + heldPushes.readableBytes }
+
+    /// How many replies the client is owed that have not reached the output buffer.
+    var owedReplyCount: Int { pendingReplies.count + heldReplies.readCount + heldReplies.readsToRepeat.count }
 
     /// Whether admission control lets the connection begin another command.
     var passesAdmissionControl: Bool { gateway.admissionControl.admitsNextCommand(admissionControlLoad) }
@@ -182,5 +187,9 @@ final class ReplyWriter {
         for command in pendingReplies.unansweredCommands { gateway.admissionControl.removeCommandLoad(command, &admissionControlLoad) }
     }
 
-    func discardOutput() { output = ClientOutputBuffer(chunkBytesMax: 0) }
+    func discardOutput() {
+        output = ClientOutputBuffer(chunkBytesMax: 0)
+        heldReplies.discardReplies()
+        heldReplies.readsToRepeat = []
+    }
 }

@@ -4,28 +4,30 @@ package import DecreeRows
 package import DecreeShardState
 import Synchronization
 
-/// Shares the lease of a leader, or of a follower with a read lease, with all event loops of its node, so that each can answer reads
-/// directly from the table (docs/internals/reads.md). The replica publishes each change of the lease here before it sends any message that
-/// follows from the change.
-package final class ReadLease: Sendable {
-    /// What the lease allows, and until when. It holds no references, to keep it cheap: the replica compares it after each input, and each
-    /// check of the lease copies it.
+/// Lets all event loops of a node answer reads directly from the table of a leader, or of a follower with a read lease
+/// (docs/internals/reads.md). The replica publishes each change here before it sends any message that follows from the change.
+package final class ReadPermit: Sendable {
+    /// What the permit allows, and until when. It holds no references, to keep it cheap: the replica compares it after each input, and each
+    /// check copies it.
     struct Terms: Equatable {
-        let endsAt: Instant
+        /// Nil without a lease. A round must then confirm each read.
+        let leaseEnd: Instant?
+        let quorumVersion: Int
         let chosenUpTo: Slot
         let lastPossiblyChosenSlot: Slot
         let featureLevel: FeatureLevel
         /// Converts this node's monotonic clock to the time that the replicas share, by which keys expire. Nil if only the timestamps in
         /// the log make keys expire.
         let groupClockOffset: GroupClock.OffsetFromMonotonic?
-        /// How many pauses of this machine, such as a suspended VM, had been detected when `endsAt` was computed. A further one voids the
-        /// lease, since the clock may have stood still during it.
+        /// How many pauses of this machine, such as a suspended VM, had been detected when these terms were computed. A further one
+        /// voids them, since the clock may have stood still during it.
         let knownMachinePauseCount: Int
     }
 
     private struct State {
         var terms: Terms?
         var horizon = ReadHorizon()
+        var quorum: ShardQuorum?
         var lastUsedAt: Instant = .zero
     }
 
@@ -36,38 +38,53 @@ package final class ReadLease: Sendable {
 
     var lastUsedAt: Instant { state.withLock { $0.lastUsedAt } }
 
-    /// Replaces the lease's terms. Nil ends the lease.
-    func publish(_ terms: Terms?, below horizon: ReadHorizon = ReadHorizon()) {
+    /// Replaces the terms. Nil ends the permit.
+    func publish(_ terms: Terms?, below horizon: ReadHorizon = ReadHorizon(), quorum: ShardQuorum? = nil) {
         state.withLock { state in
             state.terms = terms
             state.horizon = horizon
+            state.quorum = quorum
         }
     }
 
-    /// Returns a table for linearizable reads, or nil if the lease does not hold. Use it only for requests that arrived before this call:
-    /// the lease may have ended by the time that a later one arrives.
-    package func leasedTableIfValid(wrapping table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
+    /// Returns a table for linearizable reads, or nil if the permit does not hold. Without a lease, this also has `batcher` ask for a round.
+    /// Use the table only for requests that arrived before this call.
+    package func permittedTable(_ table: any InlineTable, _ clocks: any Clocks, batcher: RoundBatcher) -> PermittedTable? {
+        guard case (var permitted, let quorum)? = check(table, clocks) else { return nil }
+        permitted.confirmation = quorum.map(batcher.confirmation)
+        return permitted
+    }
+
+    /// Like `permittedTable`, but leaves the confirmation to the caller. The quorum is nil if a lease makes that unnecessary.
+    func check(_ table: any InlineTable, _ clocks: any Clocks) -> (table: PermittedTable, quorum: ShardQuorum?)? {
         let pauseCount = sharedLeases.pollMachinePauseCount(clocks)
         var guarded: HorizonGuardedTable?
+        var quorum: ShardQuorum?
         // Read the clock while holding the lock, so that the lease can't be replaced or ended between reading its terms and the time.
         let checked: (terms: Terms, now: Instant)? = state.withLock { state in
             guard let terms = state.terms else { return nil }
             if terms.lastPossiblyChosenSlot > terms.chosenUpTo { guarded = HorizonGuardedTable(table, below: state.horizon) }
+            if terms.leaseEnd == nil { quorum = state.quorum }
             state.lastUsedAt = clocks.now
             return (terms, state.lastUsedAt)
         }
-        guard let (terms, now) = checked, terms.knownMachinePauseCount == pauseCount, now < terms.endsAt else { return nil }
+        guard let (terms, now) = checked, terms.knownMachinePauseCount == pauseCount, now < terms.leaseEnd ?? .distantFuture else {
+            return nil
+        }
         let time: ReadTime =
             terms.groupClockOffset.map { ReadTime(groupClockMilliseconds: $0.unixMilliseconds(at: now), failsOnUnloggedExpiry: true) }
             ?? ReadTime()
-        return LeasedTable(
+        let permitted = PermittedTable(
             table: guarded ?? table, readRequirements: InlineReadRequirements(requiredAppliedSlot: terms.chosenUpTo, readTime: time),
             featureLevel: terms.featureLevel)
+        return (permitted, quorum)
     }
 }
 
-/// A table whose lease has just been checked. It gives linearizable answers to the requests that arrived before that check.
-package struct LeasedTable {
+/// A table whose `ReadPermit` has just been checked. It gives linearizable answers to the requests that arrived before that check.
+package struct PermittedTable {
+    /// No answer may leave before this is confirmed. Nil under a lease.
+    package var confirmation: ReadConfirmation?
     private let table: any InlineTable
     let readRequirements: InlineReadRequirements
     private let featureLevel: FeatureLevel
@@ -87,5 +104,16 @@ package struct LeasedTable {
     /// the replica's queue.
     package func withStringValue(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         table.withStringValue(of: key, at: readRequirements, to: body)
+    }
+}
+
+/// The outcome of a script that has run on a `PermittedTable`, with that table's confirmation.
+package struct InlineAnswer {
+    package let outcome: Outcome
+    package let confirmation: ReadConfirmation?
+
+    package init(outcome: Outcome, confirmation: ReadConfirmation?) {
+        self.outcome = outcome
+        self.confirmation = confirmation
     }
 }
