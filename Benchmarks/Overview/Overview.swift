@@ -124,7 +124,7 @@ package struct Overview: ParsableArguments {
         case .writes, .slowWrites:
             return try plan("\(compare) --workloads set --keys \(keys) --seconds \(Text.compactNumber(seconds))", Comparison.run)
         case .loads:
-            let workloads = "get get-pipelined set-pipelined script-limiter script-queue script-read"
+            let workloads = "get get-lease get-pipelined set-pipelined script-limiter script-queue script-read"
             return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(compactNumber)", Comparison.run)
         case .latency, .slowLatency:
             return try plan(

@@ -90,6 +90,7 @@ package struct OverviewFigures {
     private var headlineLoads: [(title: String, scenario: String)] {
         [
             ("`SET`", "writes/set"), ("`SET`, \(delay) more for each sync", "slow-writes/set"), ("`GET`", "loads/get"),
+            ("`GET`, with `reads: lease`", "loads/get-lease"),
             ("a rate limiter in Lua", "loads/script-limiter"), ("`GET`, pipelines of 16", "loads/get-pipelined"),
             ("`SET`, pipelines of 16", "loads/set-pipelined"), ("a job queue in Lua", "loads/script-queue"),
             ("a script that reads one key", "loads/script-read"), ("`SET`, in eight shards", Self.eightShards),

@@ -174,7 +174,7 @@ extension ClusterTests {
         #expect(medians.count == 6)
         #expect((measured.min() ?? 0) >= 4000)
         let mixed = report.findings.filter { $0.scenario == "mixed-write" }
-        #expect(mixed.count == 6 && mixed.flatMap(\.figures).allSatisfy { $0.name != "p50" || $0.value >= 4000 })
+        #expect(mixed.count == 9 && mixed.flatMap(\.figures).allSatisfy { $0.name != "p50" || $0.value >= 4000 })
         #expect(report.findings.flatMap(\.figures).contains { $0.name == "sent to the leader" && $0.value > 0 })
         #expect(report.html.contains("<svg"))
     }

@@ -109,7 +109,9 @@ package struct Comparison: ParsableArguments {
         let dataset = workloads[0].dataset
         let clusters: [Cluster] = try drivers.filter { driver in workloads.contains { $0.runs(on: driver.wireProtocol) } }.map { driver in
             testbed.say("\(driver.name): started and filled")
-            return try testbed.start((driver as? DecreeDriver)?.withShards(count: dataset.shards) { _ in "leader: dc1" } ?? driver)
+            var decree = (driver as? DecreeDriver)?.withShards(count: dataset.shards) { _ in "leader: dc1" }
+            if dataset.usesLeases { decree?.settings += "reads: lease\n" }
+            return try testbed.start(decree ?? driver)
         }
         let fills: [Background<LoadOutcome>] = try clusters.map { ($0.driver.name, try preloadSettings(of: $0, with: dataset)) }.map {
             name, preload in

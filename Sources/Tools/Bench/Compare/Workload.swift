@@ -8,6 +8,8 @@ package struct Workload: Sendable {
         package var preloadCommand: CommandTemplate?
         /// The number of Decree's shards that the keys are spread over. One node leads them all.
         var shards: Int = 1
+        /// Whether Decree runs with `reads: lease`, and not with its default.
+        var usesLeases: Bool = false
     }
 
     package let name: String
@@ -55,6 +57,9 @@ extension Workload {
             name: "set-64-shards", summary: "SET of a random key, which Decree spreads over 64 shards", mix: .set,
             dataset: Dataset(keys: 100_000, shards: 64)),
         Workload(name: "get", summary: "GET of a random key", mix: .get),
+        Workload(
+            name: "get-lease", summary: "GET of a random key, for which Decree has reads: lease", mix: .get,
+            dataset: Dataset(keys: 100_000, usesLeases: true)),
         Workload(name: "get-pipelined", summary: "GET in batches of 16", mix: .get, batch: 16),
         Workload(name: "mostly-reads", summary: "95 % GET and 5 % SET", mix: .mostlyReads),
         Workload(

@@ -9,7 +9,7 @@ package struct Wan: ParsableArguments {
 
     /// The values of the cluster file's `reads` that are compared.
     package enum Reads: CaseIterable {
-        case lease, everywhere
+        case quorum, lease, everywhere
     }
 
     @Option(
@@ -26,7 +26,7 @@ package struct Wan: ParsableArguments {
     @Option(help: ArgumentHelp("The share of datagrams that are dropped.", valueName: "percent"))
     var loss: Double = 0
 
-    @Option(help: "How long each of the three loads is measured.", transform: TimeOption.seconds)
+    @Option(help: "How long each of the four loads is measured.", transform: TimeOption.seconds)
     var seconds: Double = 20
 
     @Option(help: ArgumentHelp("The rate of each kind of operation, for each datacenter and shard.", valueName: "per-second"))
@@ -54,14 +54,16 @@ package struct Wan: ParsableArguments {
 
     /// The lower bound on latency that the distances impose, in milliseconds. A write travels to the leader, from there to a majority (or
     /// to all replicas that answer reads), and from those to the client's node.
-    package func bound(_ kind: Kind, client: Int, leader: Int, reads: Reads = .lease) -> Double {
-        guard kind == .write else { return kind == .read && reads == .lease ? roundTrip(client, leader) : 0 }
+    package func bound(_ kind: Kind, client: Int, leader: Int, reads: Reads = .quorum) -> Double {
         let toLeader = roundTrip(client, leader)
+        if kind == .local || kind == .read && reads == .everywhere { return 0 }
+        // A read from elsewhere brings the second vote with it. At the leader, a round takes as long as a write.
+        if kind == .read, reads == .lease || client != leader { return toLeader }
         let byFollower: [Double] = (0..<3).filter { $0 != leader }.map { follower in
             let onward = roundTrip(leader, follower)
             return (toLeader + onward + min(roundTrip(follower, client), onward + toLeader)) / 2
         }
-        return (reads == .lease ? byFollower.min() : byFollower.max()) ?? 0
+        return (reads == .everywhere ? byFollower.max() : byFollower.min()) ?? 0
     }
 
     package func run(on testbed: Testbed) throws -> FindingReport {
@@ -95,7 +97,8 @@ package struct Wan: ParsableArguments {
         let spaces = try ["a", "b"].map { try KeySpace(count: keys, prefixes: [.init($0)]) }
         for (shard, space) in spaces.enumerated() { try driver.load(space, at: shard).preloadSettings().runPreload(say: testbed.say) }
         switch reads {
-        case .lease: try measureEachKind(spaces, driver, on: testbed, into: &report)
+        case .quorum: try measureEachKind(spaces, driver, on: testbed, into: &report)
+        case .lease: break
         case .everywhere:
             // A follower that is too far away gets no lease. That is a valid result, so a timeout is ignored.
             _ = Deadline(20).wait { [1, 2].allSatisfy { driver.status($0)?.shards.first?.holdsReadLease == true } }
@@ -188,8 +191,7 @@ package struct Wan: ParsableArguments {
                 .init(
                     "write", "Writes", note: "The bound: a round trip to the leader, or from the leader to its nearest peer.",
                     variantTitle: "shard"),
-                .init(
-                    "read", "Linearizable reads", note: "The bound: a round trip to the leader, which has a lease.", variantTitle: "shard"),
+                .init("read", "Linearizable reads", note: "The bound is that of a write.", variantTitle: "shard"),
                 .init("local", "READONLY reads", note: "Answered by the client's own datacenter.", variantTitle: "shard"),
                 .init(
                     WanFigures.scenario(.read), "\(mixed): reads",

@@ -41,12 +41,12 @@ package struct WanFigures {
         let bars: [BarChart.Bar] = rows(kind, reads).enumerated().compactMap { index, row in
             value("p50", row).map {
                 BarChart.Bar(
-                    name: "dc\(index + 1)", values: [$0], unit: .microseconds, isHighlighted: reads == .everywhere, tail: value("p99", row),
+                    name: "dc\(index + 1)", values: [$0], unit: .microseconds, isHighlighted: reads == .quorum, tail: value("p99", row),
                     bound: value("bound", row))
             }
         }
         return BarChart.Panel(
-            title: "\(kind == .read ? "GET" : "SET") \(reads == .lease ? "by default" : "with reads: \(reads)")", bars: bars)
+            title: "\(kind == .read ? "GET" : "SET") \(reads == .quorum ? "by default" : "with reads: \(reads)")", bars: bars)
     }
 
     private func value(_ name: String, _ row: Finding) -> Double? { row.figures.first { $0.name == name }?.value }
