@@ -42,6 +42,7 @@ final class OverviewTests {
             | `SET` | 300/s | 1.5 × | – |
             | `SET`, 3 ms more for each sync | – | – | – |
             | `GET` | – | – | – |
+            | `GET`, with `reads: lease` | – | – | – |
             | a rate limiter in Lua | – | – | – |
             | `GET`, pipelines of 16 | – | – | – |
             | `SET`, pipelines of 16 | – | – | – |

@@ -9,7 +9,7 @@ struct WorkloadTests {
     func workloadsKeepGivenOrderWithoutDuplicates() throws {
         let names: [String] = try Workload.named(["hgetall", "all"]).map(\.name)
         #expect(names.prefix(3) == ["hgetall", "set", "set-pipelined"])
-        #expect(names.count == 15)
+        #expect(names.count == 16)
     }
 
     @Test(

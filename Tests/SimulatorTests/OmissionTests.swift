@@ -37,7 +37,8 @@ struct OmissionTests {
         let least = simulate(options).statistics
         // The remaining commands are the final check that the cluster works: three at each node.
         #expect(least.commandsAcknowledged == 9 && least.localReads == 3)
-        #expect(all.commandsAcknowledged > 50 && least.faults.isEmpty)
+        // That check wakes the idle group, which the statistics list among the faults.
+        #expect(all.commandsAcknowledged > 50 && least.faults.keys.allSatisfy { $0 == "quiescent group woken" })
     }
 
     @Test func replayCommandListsAllOmissions() {
