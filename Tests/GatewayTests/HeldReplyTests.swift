@@ -92,6 +92,13 @@ import Testing
         #expect(replies == String(repeating: "$-1\r\n", count: 500) + "+PONG\r\n")
     }
 
+    @Test func heldReadFailsAtTheRequestTimeout() throws {
+        _ = try ask("GET a")
+        client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(4100))
+        let reply = try ask("")
+        withKnownIssue("A held read outlasts the request timeout") { #expect(reply.hasPrefix("-UNAVAILABLE")) }
+    }
+
     @Test func halfClosedClientGetsItsHeldReplies() throws {
         _ = try ask("GET a")
         client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)

@@ -56,7 +56,7 @@ import Testing
         try send(Self.longGet, times: 200, to: slow)
         slow.channel.read()
         #expect(reads.count == 1, "too many of them wait")
-        for _ in 0..<10 { #expect(try other.ask("GET", "a") == Self.reply, "whoever holds little does not wait") }
+        for _ in 0..<10 { #expect(try other.ask("GET", "a") == Self.reply, "a client with few replies does not wait") }
 
         slow.setWritable(true)
         let received = try slow.received()
