@@ -92,11 +92,32 @@ import Testing
         #expect(replies == String(repeating: "$-1\r\n", count: 500) + "+PONG\r\n")
     }
 
-    @Test func heldReadFailsAtTheRequestTimeout() throws {
+    @Test(arguments: [false, true]) func heldReadFailsAtTheRequestTimeout(hasRoundFailed: Bool) throws {
+        let loop = client.channel.embeddedEventLoop
+        client.service.answersAtOnce = false
         _ = try ask("GET a")
-        client.channel.embeddedEventLoop.advanceTime(by: .milliseconds(4100))
-        let reply = try ask("")
-        withKnownIssue("A held read outlasts the request timeout") { #expect(reply.hasPrefix("-UNAVAILABLE")) }
+        loop.advanceTime(by: .milliseconds(600))
+        client.service.round = second
+        _ = try ask("HGET h f")
+        if hasRoundFailed { first.settle(isConfirmed: false) }
+        loop.advanceTime(by: .milliseconds(3399))
+        #expect(try ask("") == "")
+        loop.advanceTime(by: .milliseconds(1))
+        #expect(try ask("") == "-UNAVAILABLE no leader of the key's shard answered within 4000 ms ")
+        client.service.answerAllBackwards()
+        #expect(try ask("") == "$1 v ", "the late answer is dropped, and the younger read has time left")
+    }
+
+    @Test func timeoutOfAnAnsweredReadSparesLaterOnes() throws {
+        _ = try ask("GET a")
+        _ = try settle(first, isConfirmed: true)
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(3))
+        (client.service.round, client.service.answersAtOnce) = (second, false)
+        _ = try ask("GET a")
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(3))
+        #expect(try ask("") == "" && sentCount == 0)
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
+        #expect(try ask("").hasPrefix("-UNAVAILABLE"))
     }
 
     @Test func halfClosedClientGetsItsHeldReplies() throws {

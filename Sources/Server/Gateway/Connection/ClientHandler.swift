@@ -23,6 +23,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     let gateway: Gateway
     let requestReader: RequestReader
     let replies: ReplyWriter
+    let heldReadTimeout: HeldReadTimeout
     private(set) lazy var inlineReadPath = InlineReadPath(gateway, replies: replies) { [unowned self] in
         updateMemoryAccount()
         return hasMemoryForReply(byteCount: $0)
@@ -62,6 +63,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         self.isOnlyChannelHandler = isOnlyChannelHandler
         requestReader = RequestReader(gateway)
         replies = ReplyWriter(gateway)
+        heldReadTimeout = HeldReadTimeout(gateway)
         flowControl = ClientFlowControl(
             unansweredCommandsMax: gateway.limits.inFlightCommandsPerClientMax,
             pausedInputBytesMax: gateway.limits.pausedClientInputBytesMax)
@@ -190,6 +192,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if !replies.heldReplies.readsToRepeat.isEmpty { commandSender.repeatDiscardedReads() }
         dispatchBufferedRequests()
         if !replies.heldReplies.isEmpty { replies.heldReplies.whenFirstRunSettles { [self] in scheduleProcessing() } }
+        if isOpen { commandSender.watchForOverdueReads() }
         commandSender.sendHeldCommandsIfReady()
         if waitingRequests.actionWaitingToStart == nil { pipelineOrder.resetReadCreditsIfIdle() }
         flush()
@@ -588,6 +591,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         waitingRequests.actionWaitingToStart = nil
         updateMemoryAccount()
         stalledClientTimer.cancel()
+        heldReadTimeout.cancelTimer()
         commandSender.sendHeldCommandsIfReady()
     }
 }

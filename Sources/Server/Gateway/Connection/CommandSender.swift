@@ -125,8 +125,31 @@ struct CommandSender {
             let sequence = replies.reserveReplySlot(for: command, read.form, read.version)
             let hasBegun = handler.pipelineOrder.tryBeginCommand(.query, sequence: sequence)
             invariant(hasBegun, "only repeated reads are in flight while others wait to be repeated")
-            execute(.command(.query(read.query)), sequence) { handler.commandCompleted(sequence, .fromCommandService($0), isQuery: true) }
+            handler.heldReadTimeout.addRepeatedRead(sequence, startedAt: read.startedAt)
+            execute(.command(.query(read.query)), sequence) { reply in
+                guard handler.heldReadTimeout.removeRepeatedRead(sequence) else { return }
+                handler.commandCompleted(sequence, .fromCommandService(reply), isQuery: true)
+            }
         }
+    }
+
+    /// Makes sure that the oldest held or repeated read fails at the request timeout.
+    func watchForOverdueReads() {
+        let timeout = handler.heldReadTimeout
+        guard !timeout.isTimerSet, let oldest = timeout.oldestRepeatedReadStartedAt ?? handler.replies.heldReplies.firstRun?.startedAt
+        else { return }
+        timeout.setTimer(forReadFrom: oldest, check: failOverdueReads)
+    }
+
+    private func failOverdueReads() {
+        let (timeout, held) = (handler.heldReadTimeout, handler.replies.heldReplies)
+        releaseHeldReplies()
+        if let run = held.firstRun, timeout.isOverdue(since: run.startedAt) { held.discardReplies() }
+        repeatDiscardedReads()
+        while let sequence = timeout.takeOverdueRead() {
+            handler.commandCompleted(sequence, .fromCommandService(.failed(timeout.failure)), isQuery: true)
+        }
+        handler.scheduleProcessing()
     }
 
     // MARK: Scripts
