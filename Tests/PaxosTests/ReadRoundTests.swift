@@ -136,6 +136,12 @@ struct ReadRoundTests {
         #expect(fixture[n2].promised.round == 9)
     }
 
+    @Test(arguments: [3, 5] as [UInt16]) func sleepingFollowerConfirmsItsOwnProbeOnlyAmongThreeVoters(voters: UInt16) throws {
+        var fixture = try Fixture.steady(voters, reads: .quorum, quiesces: true)
+        try fixture.run(for: 5_000)
+        #expect((fixture.updated(n2).staleness(at: fixture.now) == .milliseconds(50)) == (voters == 3))
+    }
+
     @Test func sleepingLeaderWithoutLeasesIsReplacedWhenCutOff() throws {
         var fixture = try Fixture.steady(reads: .quorum, quiesces: true)
         try fixture.run(for: 1_000, cutOff: [n1])

@@ -104,6 +104,22 @@ struct DistanceTests {
         #expect(cluster.wait(call).text == "old")
     }
 
+    @Test func followerAmongThreeIsAsFreshAsWithALease() {
+        func staleReadCount(_ reads: ReadMode) -> Int {
+            let cluster = Datacenters(reads, staleness: .milliseconds(220))
+            let follower = cluster.world[2].life
+            var count = 0
+            for _ in 0..<400 {
+                follower?.perform {
+                    follower?.server.execute(.query(.request("GET k")), isLocal: true) { if case .failed = $0 { count += 1 } }
+                }
+                cluster.pass(13)
+            }
+            return count
+        }
+        #expect(staleReadCount(.quorum) == staleReadCount(.lease))
+    }
+
     /// The old leader's clock stands still, so it never notices that it is cut off.
     @Test(arguments: [
         Query.request("GET k"), .request("LLEN k"), .count, .modifiedSlots(keys: [Array("k".utf8)]),

@@ -89,7 +89,10 @@ extension Group {
         }
         for (index, follower) in current.followers.enumerated() {
             let boot = peers[follower.node]?.boot
-            let probe = leadership?.followers[index].takeProbeToEcho(of: boot, quorumConfirmedAt: confirmed, holdsLease: holdsLease)
+            // A follower accepts the echo only if it still follows this ballot. So it confirms the leader itself, if the two are a quorum.
+            let isConfirmed = holdsLease || makesQuorum(with: follower.memberID)
+            let probe = leadership?.followers[index].takeProbeToEcho(
+                of: boot, quorumConfirmedAt: confirmed, needsNoConfirmation: isConfirmed)
             let acknowledged = Acknowledgement(ballot: current.ballot, upTo: follower.acknowledged)
             // When offering quiescence, announce the true chosen index, since a follower accepts once it has applied up to that index.
             let announcedChosenUpTo = offer == nil ? follower.window.chosenIndexToAnnounce(of: chosenUpTo, in: log) : chosenUpTo

@@ -127,6 +127,9 @@ extension Group {
         usesLeases ? leaseHolds(at: now) : quorumConfirmedAt.map { $0 > now - settings.lease } ?? false
     }
 
+    /// Whether this leader and one follower are a quorum of every open configuration, as they are among three voters.
+    func makesQuorum(with memberID: MemberID) -> Bool { latestTimeReachedByQuorum { $0.memberID == memberID ? .zero : nil } != nil }
+
     /// Takes a time from each follower with `moment`, and returns the latest time that enough of them have reached to form a quorum with
     /// this leader.
     @inline(__always) private func latestTimeReachedByQuorum(_ moment: @escaping (Follower) -> Instant?) -> Instant? {

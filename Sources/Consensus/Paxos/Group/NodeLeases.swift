@@ -30,7 +30,7 @@ package struct NodeLeases: Hashable, Sendable {
     /// The groups of one kind, with or without a lease, that the next heartbeats name.
     private struct NamedGroups {
         var byPeer: [NodeID: GroupBitSet] = [:]
-        /// Until when this node has certainly led all of them.
+        /// Probes that arrived before this time may be echoed, since this node has certainly led all these groups until then.
         var ledUntil = Instant.distantFuture
 
         mutating func add(_ number: UInt16, _ group: LedGroup, ledUntil end: Instant) {
@@ -177,7 +177,8 @@ package struct NodeLeases: Hashable, Sendable {
                 withLease.add(number, entry, ledUntil: ledUntil)
                 if now < ledUntil, entry.followers.contains(where: { $0.readLeaseEnd != nil }) { withHolders.append(number) }
             } else {
-                withoutLease.add(number, entry, ledUntil: ledUntil)
+                // A follower that makes a quorum with the leader confirms it by accepting the echo of its probe.
+                withoutLease.add(number, entry, ledUntil: entry.followersForQuorum > 1 ? ledUntil : .distantFuture)
             }
         }
         // Wake a followed group now if its election timeout would expire before the next tick.

@@ -130,13 +130,13 @@ struct Follower: Hashable, Sendable {
         appliedUpTo > leaderApplied && aheadOfLeaderSince.map { now - $0 >= span } ?? false
     }
 
-    /// Returns the follower's clock reading for the next heartbeat to echo. While the leader holds its lease, that is the newest reading.
+    /// Returns the follower's clock reading for the next heartbeat to echo. With `needsNoConfirmation`, that is the newest reading.
     /// Otherwise it must have arrived before a quorum last confirmed the leader.
-    mutating func takeProbeToEcho(of boot: Boot?, quorumConfirmedAt: Instant?, holdsLease: Bool) -> Instant? {
+    mutating func takeProbeToEcho(of boot: Boot?, quorumConfirmedAt: Instant?, needsNoConfirmation: Bool) -> Instant? {
         let isConfirmed = quorumConfirmedAt.map { $0 >= awaitingProbeArrivedAt } ?? false
         defer { if isConfirmed { probeAwaitingQuorum = nil } }
         guard probeBoot == boot else { return nil }
-        return holdsLease ? probe : isConfirmed ? probeAwaitingQuorum : nil
+        return needsNoConfirmation ? probe : isConfirmed ? probeAwaitingQuorum : nil
     }
 
     /// Records the follower's reply to a shared heartbeat, which the node sends on behalf of all its quiescent groups.
