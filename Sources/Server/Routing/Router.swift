@@ -173,10 +173,11 @@ package final class Router: CommandService {
                 executeInShard(.query(query), at: step.shardOrdinal, isLocal: isLocal, connection: connection, completion: completion)
             }
             ScanPageReader(
-                requestedKeyCount: count, startedAt: clock.now(), now: clock.now, cluster: { self.cluster }, scanShard: read,
-                completion: completion
+                from: cursor, keyCount: count, now: clock.now, cluster: { self.cluster },
+                mayReadAhead: { !isLocal && self.keyRoutes.shardOrdinalsInKeyMoveOrder(of: self.cluster, isLocal: false).count == 1 },
+                scanShard: read, completion: completion
             )
-            .readUntilPageIsFull(from: cursor)
+            .begin()
         case .totalKeyCount(let isLocal, let database):
             countKeysPerShard(isLocal: isLocal, in: database, isExact: true, connection, failure: completion) {
                 completion(.outcome(.integer($0.reduce(0, &+))))

@@ -19,6 +19,11 @@ struct ScanPosition {
         isLastShard = shardOrdinal + 1 == cluster.shards.count
     }
 
+    /// Returns nil after the last shard.
+    func startOfNextShard(in cluster: ClusterDescription) -> ScanPosition? {
+        isLastShard ? nil : nextCursor(nextRowID: 0).flatMap { ScanPosition(at: ScanCursor(rawValue: $0), in: cluster) }
+    }
+
     /// Returns the cursor for the client's next `SCAN`. `next` is the row id at which this shard continues, or 0 if it is finished. Returns
     /// nil if the position does not fit into a cursor.
     func nextCursor(nextRowID next: UInt64) -> UInt64? {
