@@ -1,3 +1,4 @@
+import DecreeCommandFixtures
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
@@ -12,10 +13,12 @@ import Testing
         var now = Instant.zero
         var refusesUntil = Instant.zero
         var heldReads: [(ServiceReply) -> Void]?
+        var participantReads: [ParticipantRead] = []
         var scriptRows: [any CrossShardRowSource] = []
         var pending: [(delay: TimeSpan, body: () -> Void)] = []
 
         func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+            if case .query(.part(let read)) = command { participantReads.append(read) }
             if case .query(.part) = command, heldReads?.append(completion) != nil { return }
             var reply = ServiceReply.outcome(.done)
             if case .mutation(.twoPhase(.prepare)) = command {
@@ -63,6 +66,16 @@ import Testing
         #expect(shards.scriptRows.count == 1 && !hasEnded)
         reads[1](.outcome(.failed(.conflict)))
         #expect(hasEnded)
+    }
+
+    @Test(arguments: [("GET x", true), ("MGET b x", true), ("PTTL x", false)])
+    func firstReadTakesARoundOnlyIfItMayShowTheTime(line: String, mayBeStale: Bool) throws {
+        let shards = Shards()
+        shards.heldReads = []
+        let commands = ["EXISTS a x", line].map { Command.query(.request($0)) }
+        let router = try makeRouter(of: shards)
+        router.execute(.command(.query(.transaction(Transaction(conditions: [], commands: commands))))) { _ in }
+        #expect(shards.participantReads.map(\.mayBeStale) == [mayBeStale], "the shard of x is read first")
     }
 
     private func makeRouter(of shards: Shards) throws -> Router {

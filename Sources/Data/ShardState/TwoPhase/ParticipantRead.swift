@@ -30,8 +30,8 @@ package struct ParticipantRead: Hashable, Sendable {
     /// Whether the leader must answer, because a write may compute TTLs from the answer's time. This is not encoded, since a read that is
     /// sent to another node always goes to the leader.
     package var isForWrite: Bool = false
-    /// Whether a stale answer does no harm, so that the leader need not wait for a round: the coordinator has the shard's time from an
-    /// earlier read, and validates the versions in the end. This is not encoded either.
+    /// Whether a stale answer does no harm, so that the leader need not wait for a round: the coordinator does not need the shard's
+    /// time from it, and validates the versions in the end. This is not encoded either.
     package var mayBeStale: Bool = false
 
     package init() {}

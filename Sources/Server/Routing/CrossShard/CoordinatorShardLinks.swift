@@ -28,7 +28,7 @@ final class CoordinatorShardLinks {
         self.executorForShardName = executorForShardName
     }
 
-    /// Returns how long the last read of this shard took, or zero before the first.
+    /// Returns how long the last linearizable read of this shard took, or zero before the first.
     func lastReadDuration(of shard: String) -> TimeSpan { stateByShardName[shard]?.lastReadDuration ?? .zero }
 
     func isUnresponsive(_ shard: String) -> Bool {
@@ -52,7 +52,7 @@ final class CoordinatorShardLinks {
     func read(_ read: ParticipantRead, at shard: String, completion: @escaping (ServiceReply) -> Void) {
         let sentAt = clock.now()
         send(.query(.part(read)), to: shard) { [self] reply in
-            stateByShardName[shard]?.lastReadDuration = clock.now() - sentAt
+            if !read.mayBeStale { stateByShardName[shard]?.lastReadDuration = clock.now() - sentAt }
             completion(reply)
         }
     }

@@ -21,7 +21,7 @@ struct CrossShardConsistentRead {
         let next = byDistance.dropLast().last.map(shardLinks.lastReadDuration) ?? .zero
         let last = byDistance.last.flatMap { next * 2 <= shardLinks.lastReadDuration(of: $0) ? $0 : nil }
         let near = reads.filter { $0.key != last }
-        sendReads(near) { first in
+        sendReads(near.mapValues(Self.skippingRoundIfSafe)) { first in
             sendReads(reads.filter { $0.key == last }) { second in
                 var checks = near
                 for (shard, answer) in first {
@@ -34,6 +34,14 @@ struct CrossShardConsistentRead {
                 }
             }
         }
+    }
+
+    /// A round between a read and its check would give busy keys time to change. The check is confirmed, and covers all that the first
+    /// read shows, except for the shard's time and for a failed watch.
+    private static func skippingRoundIfSafe(_ read: ParticipantRead) -> ParticipantRead {
+        var read = read
+        read.mayBeStale = read.transaction.conditions.isEmpty && read.transaction.commands.allSatisfy(\.showsOnlyValues)
+        return read
     }
 
     /// Sends the reads in parallel, and passes the answers to `then`. If a shard returns no version for a key, the attempt fails with a
@@ -54,4 +62,9 @@ struct CrossShardConsistentRead {
             then(answers)
         }
     }
+}
+
+extension Command {
+    /// Whether this is a `GET`, an `MGET` or an `EXISTS`.
+    fileprivate var showsOnlyValues: Bool { if case .query(.get) = self { true } else { operation is any SplitsByShard } }
 }
