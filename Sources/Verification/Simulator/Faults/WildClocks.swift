@@ -1,6 +1,7 @@
 import DecreeLinearizability
 import DecreeCheckers
 import DecreePaxos
+import DecreeSharding
 import DecreeVirtualWorld
 
 /// Faults for runs without leases, whose reads have to be linearizable whatever the clocks do.
@@ -61,5 +62,10 @@ struct WildClocks {
 extension Simulation {
     func readRegisters(ofShard ordinal: Int, at node: SimulatedNode) {
         for key in ["r0", "r1", "r2", "c0"] { ask(ClientRequest(input: .get, key: letter(ofShard: ordinal) + ":" + key), at: node) }
+        guard cluster.shards.count > 1 else { return }
+        let shards = [ordinal, (ordinal + 1) % cluster.shards.count]
+        for key in ["r0", "r1"] {
+            _ = ask(SeveralRequest(kind: .read, keys: shards.map { letter(ofShard: $0) + ":" + key }), at: node) { _ in }
+        }
     }
 }

@@ -27,6 +27,7 @@ final class JoinWorkload: NodeWorkload {
             switch program.random.below(4) {
             case 0: try check(connection.send(sorting), program)
             case 1 where !Self.shared.contains(member): _ = try connection.send(Request(.plain, keys: pair, [["SMOVE"] + pair + [member]]))
+            case 2: try checkCount(connection.send(Request(.plain, keys: pair, [["SINTERCARD", "2"] + pair])), program)
             default: try check(connection.send(Request(.plain, keys: pair, [["SINTER"] + pair])), program)
             }
             try program.sleep(milliseconds: 100...500)
@@ -41,6 +42,11 @@ final class JoinWorkload: NodeWorkload {
     private func check(_ response: Response, _ program: Program) throws {
         let found = response.value.words
         try program.expect(!response.isDone || found.sorted() == Self.shared.sorted(), "joins: \(keys) seem to share \(found)")
+    }
+
+    private func checkCount(_ response: Response, _ program: Program) throws {
+        let count = response.value.number
+        try program.expect(!response.isDone || count == Self.shared.count, "joins: \(keys) seem to share \(count ?? 0) members")
     }
 
     override func audit(_ program: Program, at node: SimulatedNode) throws {
