@@ -45,6 +45,25 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(3))) func continuousBackupRestoresWritesWithFutureTimestamps() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+                try cluster.startAll()
+                _ = try cluster.startFollower().killAndWait()
+                cluster.kill(cluster.nodes)
+                try cluster.startAhead()
+                cluster.insist("SET", "stamped-too-late", "1")
+                cluster.kill(cluster.nodes)
+                try cluster.startAll()
+                let follower = try cluster.startFollower()
+                let instant = "\(Date().timeIntervalSince1970)"
+                cluster.awaitFollower()
+                _ = follower.killAndWait()
+                try cluster.succeed("restore", "--from", cluster.followed, "--until", instant, "--out", cluster.followed + ".out")
+                let found = try cluster.succeed("sql", cluster.followed + ".out", "SELECT key FROM strings")
+                cluster.expect(found == "stamped-too-late\n", "the restore has \(found)")
+            }
+        }
+
         @Test(.timeLimit(.minutes(3)))
         func futureDatedBackupGenerationDoesNotHideNewerOne() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in

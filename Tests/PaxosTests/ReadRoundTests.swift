@@ -73,6 +73,24 @@ struct ReadRoundTests {
         #expect(leader.reply(to: round, from: n3) == round.number)
     }
 
+    /// The group shrinks from five voters to three. The five still govern the next slots.
+    @Test func readNeedsAQuorumOfEachOpenConfiguration() throws {
+        var settings = Settings()
+        settings.alpha = 8
+        var fixture = try Fixture(5, settings: settings)
+        let members = fixture.members.map { Configuration.Member(node: $0, incarnation: Fixture.incarnation($0), isVoter: $0 <= n3) }
+        let ballot = Ballot(round: 1, node: n3)
+        let change = Entry(ballot: ballot, stamp: .zero, content: .configuration(Configuration(number: 2, members: members)))
+        let accept = Accept(ballot: ballot, ballotFirstSlot: Slot(1), chosenUpTo: .none, first: Slot(1), entries: [change])
+        fixture.handle(.accept(accept), from: n3, at: n1)
+        try fixture.settle { _ in true }
+        try fixture.elect(n1) { if case .accept(let later) = $0.message { later.first > Slot(2) } else { false } }
+        let vote = try #require(fixture[n2].status.readVote)
+        #expect(fixture[n1].isConfigurationPending && fixture[n1].readQuorum?.isReached(by: vote, of: n2) == false)
+        try fixture.run(for: 500)
+        #expect(!fixture[n1].isConfigurationPending && fixture[n1].readQuorum?.isReached(by: vote, of: n2) == true)
+    }
+
     @Test func roundAsksOnlyTheNearestVoterAndNowAndThenAll() throws {
         var leader = try Leader()
         leader.measure()

@@ -78,6 +78,25 @@ import Testing
         #expect(shards.participantReads.map(\.mayBeStale) == [mayBeStale], "the shard of x is read first")
     }
 
+    @Test(arguments: [false, true]) func readAcrossShardsIsRepeatedIfItsCheckFindsAChange(hasChanged: Bool) throws {
+        let shards = Shards()
+        shards.heldReads = []
+        let router = try makeRouter(of: shards)
+        var reply: ServiceReply?
+        router.execute(.command(.query(.request("EXISTS a x")))) { reply = $0 }
+        func answer(stamp: Int64, _ outcomes: [Outcome]) throws {
+            let waiting = shards.heldReads?.popLast()
+            let completion = try #require(waiting)
+            completion(.outcome(.transaction([.integers([0, 0]), .integers([stamp]), .items([])] + outcomes)))
+        }
+        try answer(stamp: 1, [.integer(1)])
+        try answer(stamp: 1, [.integer(1)])
+        try answer(stamp: hasChanged ? 3 : 1, [])
+        #expect(shards.participantReads.prefix(3).map(\.mayBeStale) == [true, false, false])
+        #expect(reply == (hasChanged ? nil : .outcome(.integer(2))))
+        #expect(shards.heldReads?.count == (hasChanged ? 1 : 0))
+    }
+
     private func makeRouter(of shards: Shards) throws -> Router {
         let described = try [("low", "..m"), ("high", "m..")].map {
             ShardDescription(id: ShardID(name: $0), name: $0, keys: try KeyRange(text: $1), preferredLeader: nil)

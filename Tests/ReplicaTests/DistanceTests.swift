@@ -96,6 +96,16 @@ struct DistanceTests {
         #expect((cluster.wait(cluster.send(.query(.part(read)), at: 1)).roundTrips < 0.1) == mayBeStale)
     }
 
+    @Test func checkOfAnEarlierReadTakesARound() throws {
+        let cluster = Datacenters(nil)
+        var read = ParticipantRead()
+        guard case .outcome(let outcome)? = cluster.wait(cluster.send(.query(.part(read)), at: 1)).reply else {
+            return #expect(Bool(false), "the first read fails")
+        }
+        read.since = try #require(ParticipantAnswer(outcome, to: read)).readPoint
+        #expect(cluster.wait(cluster.send(.query(.part(read)), at: 1)).roundTrips >= 1)
+    }
+
     @Test func leaderAnswersLocalReadsEvenIfItsLastQuorumIsTooOld() {
         let cluster = Datacenters(nil, staleness: .milliseconds(10))
         let call = Datacenters.Call()
