@@ -108,6 +108,18 @@ import Testing
         #expect(try ask("") == "$1 v ", "the late answer is dropped, and the younger read has time left")
     }
 
+    @Test func connectionGoesOnAfterATimeoutDuringASplit() throws {
+        client.service.answersAtOnce = false
+        _ = try ask("GET a;MGET a n")
+        (client.service.hasShardForEachLetter, client.service.shardCount) = (true, 2)
+        first.settle(isConfirmed: false)
+        client.channel.embeddedEventLoop.advanceTime(by: .seconds(4))
+        #expect(try ask("").hasPrefix("-UNAVAILABLE"))
+        client.service.answerAllBackwards()
+        client.service.answersAtOnce = true
+        #expect(try ask("MGET n a").hasSuffix("*2 $-1 $1 1 "))
+    }
+
     @Test func timeoutOfAnAnsweredReadSparesLaterOnes() throws {
         _ = try ask("GET a")
         _ = try settle(first, isConfirmed: true)

@@ -33,12 +33,16 @@ struct CommandSender {
     /// Sends a read or a write, whose reply will have the position `sequence`. A command that spans shards, or follows one that does, is
     /// held back until all earlier commands are answered.
     func execute(_ request: ServiceRequest, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) {
-        if case .command(let command) = request,
-            handler.pipelineOrder.holdBackIfCrossShard((command, completion), isPlainRead: { service.isSingleShardRead($0) })
-        {
-            return handler.recordCommandShard(sequence, to: nil)
-        }
+        if case .command(let command) = request, holdBackIfCrossShard(command, sequence, completion: completion) { return }
         handler.recordCommandShard(sequence, to: service.execute(request, connection: connection, completion: completion))
+    }
+
+    private func holdBackIfCrossShard(_ command: Command, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) -> Bool {
+        guard handler.pipelineOrder.holdBackIfCrossShard((command, completion), isPlainRead: { service.isSingleShardRead($0) }) else {
+            return false
+        }
+        handler.recordCommandShard(sequence, to: nil)
+        return true
     }
 
     func sendHeldReadsAndScripts() { while let step = handler.pipelineOrder.takeInstructionBeforeWrite() { perform(step) } }
@@ -125,11 +129,12 @@ struct CommandSender {
             let sequence = replies.reserveReplySlot(for: command, read.form, read.version)
             let hasBegun = handler.pipelineOrder.tryBeginCommand(.query, sequence: sequence)
             invariant(hasBegun, "only repeated reads are in flight while others wait to be repeated")
+            func complete(_ reply: ServiceReply) { handler.commandCompleted(sequence, .fromCommandService(reply), isQuery: true) }
+            // A split may have divided the read's keys. It must then not time out here, since `PipelineOrder` counts the commands that it
+            // holds back as unanswered.
+            if holdBackIfCrossShard(.query(read.query), sequence, completion: complete) { continue }
             handler.heldReadTimeout.addRepeatedRead(sequence, startedAt: read.startedAt)
-            execute(.command(.query(read.query)), sequence) { reply in
-                guard handler.heldReadTimeout.removeRepeatedRead(sequence) else { return }
-                handler.commandCompleted(sequence, .fromCommandService(reply), isQuery: true)
-            }
+            execute(.command(.query(read.query)), sequence) { if handler.heldReadTimeout.removeRepeatedRead(sequence) { complete($0) } }
         }
     }
 
