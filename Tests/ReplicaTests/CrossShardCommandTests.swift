@@ -9,11 +9,13 @@ import Testing
 
 @Suite struct CrossShardCommandTests {
     /// Simulates both shards. The first prepare is queued for 20 s, and all prepares are refused for a while after that.
-    private final class Shards: StandInShard, CrossShardPort, NodeStatusProvider {
+    private final class Shards: StandInShard, CrossShardPort, NodeStatusProvider, InlineTable {
         var now = Instant.zero
         var refusesUntil = Instant.zero
         var heldReads: [(ServiceReply) -> Void]?
         var participantReads: [ParticipantRead] = []
+        /// Whether each check of a shard finds that this node leads it without a lease. Shards are checked in the order of their names.
+        var ledHere: [Bool] = []
         var scriptRows: [any CrossShardRowSource] = []
         var pending: [(delay: TimeSpan, body: () -> Void)] = []
 
@@ -26,6 +28,13 @@ import Testing
                 reply = now < refusesUntil ? .failed(.busy("barred")) : .outcome(.transaction([.integer(7), .integer(1)]))
             }
             pending.append((.zero, { completion(reply) }))
+        }
+
+        func tableForInlineReads() -> PermittedTable? {
+            guard !ledHere.isEmpty, ledHere.removeFirst() else { return nil }
+            var table = PermittedTable(table: self, readRequirements: InlineReadRequirements(), featureLevel: .newest)
+            table.confirmation = ReadConfirmation()
+            return table
         }
 
         func runNext() {
@@ -95,6 +104,15 @@ import Testing
         #expect(shards.participantReads.prefix(3).map(\.mayBeStale) == [true, false, false])
         #expect(reply == (hasChanged ? nil : .outcome(.integer(2))))
         #expect(shards.heldReads?.count == (hasChanged ? 1 : 0))
+    }
+
+    @Test(arguments: [([true, false], ["x"]), ([false, true], ["a"]), ([true, true], ["x", "a"])])
+    func shardsThatThisNodeLeadsAreReadFirst(ledHere: [Bool], keys: [String]) throws {
+        let shards = Shards()
+        (shards.heldReads, shards.ledHere) = ([], ledHere)
+        let router = try makeRouter(of: shards)
+        router.execute(.command(.query(.request("MGET a x")))) { _ in }
+        #expect(shards.participantReads.flatMap(\.keys) == keys.map(bytes))
     }
 
     private func makeRouter(of shards: Shards) throws -> Router {

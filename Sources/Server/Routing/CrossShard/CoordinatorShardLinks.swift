@@ -28,8 +28,12 @@ final class CoordinatorShardLinks {
         self.executorForShardName = executorForShardName
     }
 
-    /// Returns how long the last linearizable read of this shard took, or zero before the first.
-    func lastReadDuration(of shard: String) -> TimeSpan { stateByShardName[shard]?.lastReadDuration ?? .zero }
+    /// Returns how long the last read of this shard took, or zero before the first. Returns nil if this node leads the shard without a
+    /// lease: the time of such a read is that of its round, and not a distance. That check asks for the round, which a read needs anyway.
+    func distance(to shard: String) -> TimeSpan? {
+        guard executorForShardName(shard)?.tableForInlineReads()?.confirmation == nil else { return nil }
+        return stateByShardName[shard]?.lastReadDuration ?? .zero
+    }
 
     func isUnresponsive(_ shard: String) -> Bool {
         stateByShardName[shard]?.unansweredSince.map { clock.now() - $0 > Self.unresponsiveThreshold } ?? false
@@ -52,7 +56,7 @@ final class CoordinatorShardLinks {
     func read(_ read: ParticipantRead, at shard: String, completion: @escaping (ServiceReply) -> Void) {
         let sentAt = clock.now()
         send(.query(.part(read)), to: shard) { [self] reply in
-            if !read.mayBeStale { stateByShardName[shard]?.lastReadDuration = clock.now() - sentAt }
+            stateByShardName[shard]?.lastReadDuration = clock.now() - sentAt
             completion(reply)
         }
     }

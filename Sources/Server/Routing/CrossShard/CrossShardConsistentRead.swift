@@ -12,14 +12,14 @@ struct CrossShardConsistentRead {
     let shardLinks: CoordinatorShardLinks
     let onAttemptFailure: (TransactionAttemptFailure) -> Void
 
-    /// Reads the shards, and then reads them again to check that their keys have not changed. A shard that is at least twice as slow as all
+    /// Reads the shards, and then reads them again to check that their keys have not changed. A shard that is at least twice as far as all
     /// others is read only once, between those two rounds. It then needs no check, which saves the slowest round trip.
     func readAndValidate(_ reads: [String: ParticipantRead], then: @escaping (AnswersByShard) -> Void) {
-        let byDistance: [String] = reads.keys.sorted {
-            (shardLinks.lastReadDuration(of: $0), $0) < (shardLinks.lastReadDuration(of: $1), $1)
-        }
-        let next = byDistance.dropLast().last.map(shardLinks.lastReadDuration) ?? .zero
-        let last = byDistance.last.flatMap { next * 2 <= shardLinks.lastReadDuration(of: $0) ? $0 : nil }
+        let byDistance: [(shard: String, distance: TimeSpan)] = reads.keys.sorted()
+            .compactMap { shard in shardLinks.distance(to: shard).map { (shard, $0) } }
+            .sorted { ($0.distance, $0.shard) < ($1.distance, $1.shard) }
+        let next = byDistance.dropLast().last?.distance ?? .zero
+        let last = byDistance.last.flatMap { next * 2 <= $0.distance ? $0.shard : nil }
         let near = reads.filter { $0.key != last }
         sendReads(near.mapValues(Self.skippingRoundIfSafe)) { first in
             sendReads(reads.filter { $0.key == last }) { second in
