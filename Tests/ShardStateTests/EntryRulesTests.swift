@@ -47,6 +47,17 @@ import Testing
         #expect(try SessionCommand(bytes: long.bytes) == long)
     }
 
+    @Test func pipelinedReadsOfOneEntryEachGetTheWholeLimit() throws {
+        var shard = try Shard()
+        let value = [UInt8](repeating: 1, count: 100)
+        try shard.run(.write(SetString(key: list, value: value)))
+        let reads = Transaction(conditions: [], commands: Array(repeating: .query(.get(key: list)), count: 2))
+        let outcome = try apply(.transaction(reads), limit: 150, to: &shard)
+        withKnownIssue("Reads between two writes of a pipeline share a limit") {
+            #expect(outcome == .transaction([.value(value), .value(value)]))
+        }
+    }
+
     @Test func oversizedXreadgroupMarksNoEntryDelivered() throws {
         var shard = try Shard()
         for _ in 0..<3 {
