@@ -114,6 +114,27 @@ struct DistanceTests {
         #expect(cluster.wait(call).text == "old")
     }
 
+    /// The first read finds its key locked, and goes to the leader. A replica that fetches a snapshot forwards its reads in the same way.
+    @Test func localReadDoesNotGoBackAfterAForwardedOne() {
+        let cluster = Datacenters(.lease)
+        let follower = cluster.world[3]
+        func readLocally() -> Datacenters.Call {
+            let call = Datacenters.Call()
+            follower.life?.perform { follower.life?.server.execute(.query(.request("GET k")), isLocal: true) { call.reply = $0 } }
+            return call
+        }
+        cluster.write("SET k new", at: 1)
+        cluster.pass(35)
+        follower.lockedKey = bytes("k")
+        let first = readLocally()
+        cluster.pass(5)
+        follower.lockedKey = nil
+        follower.ledgerDelay = 500_000...500_000
+        #expect(cluster.wait(first).text == "new")
+        let second = cluster.wait(readLocally())
+        withKnownIssue("A READONLY read can show an older value than the one before") { #expect(second.text == "new") }
+    }
+
     @Test func followerAmongThreeIsAsFreshAsWithALease() {
         func staleReadCount(_ reads: ReadMode) -> Int {
             let cluster = Datacenters(reads, staleness: .milliseconds(220))

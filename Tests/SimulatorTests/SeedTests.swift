@@ -10,13 +10,6 @@ struct SeedTests {
         expectKept(SimulationOptions(seed: 2, profile: profile))
     }
 
-    /// In this seed, a replica forwards its local reads while it fetches a snapshot, and then answers from that older snapshot.
-    @Test func localReadsNeverGoBack() {
-        let violations = simulate(SimulationOptions(seed: 997_120_733_736, profile: .wan)).violations
-        #expect(violations.allSatisfy { $0.contains("goes back") })
-        withKnownIssue("A READONLY read can show an older value than the one before") { #expect(violations.isEmpty) }
-    }
-
     @Test func invariantsHoldWithFiveNodesAndFourShards() {
         expectKept(SimulationOptions(seed: 4, profile: .chaos, nodeCount: 5, shardCount: 4))
     }
