@@ -6,7 +6,7 @@ import DecreeSharding
 import DequeModule
 
 /// Reads one page of `SCAN`. Shards are scanned in the order of their key ranges, and a page continues into the next shard until it is
-/// full. Each shard costs round trips, so a page that has passed some shards asks several further ones at once.
+/// full. Each shard costs round trips, so a page that has passed some shards asks further ones concurrently.
 final class ScanPageReader {
     private final class ShardRead {
         let position: ScanPosition
@@ -23,7 +23,7 @@ final class ScanPageReader {
     /// The time after which a page of `SCAN` is returned even if it is not full, instead of continuing into another shard. Some clients
     /// wait only 2 s for a reply.
     private static let timeBudgetPerPage: TimeSpan = .milliseconds(1000)
-    /// How many shards are asked at once, for each that the page has passed. This bounds the reads whose keys are not needed in the end.
+    /// How many shards are asked concurrently, for each that the page has passed. This bounds the reads whose keys are not needed in the end.
     private static let readAheadFactor: Int = 3
 
     private let requestedKeyCount: Int
