@@ -51,14 +51,24 @@ private final class Datacenters {
     @discardableResult func write(_ line: String, at node: UInt16) -> Call { send(.mutation(.request(line)), at: node, of: 9) }
     func read(_ line: String, at node: UInt16, of connection: UInt64 = 1) -> Call { send(.query(.request(line)), at: node, of: connection) }
 
+    func readLocally(_ key: String, at node: UInt16) -> Call { send(.query(.get(key: bytes(key))), at: node, isLocal: true) }
+
+    func readLocallyWhileLocked(_ key: String, at node: UInt16) -> Call {
+        world[node].lockedKey = bytes(key)
+        let call = readLocally(key, at: node)
+        pass(5)
+        world[node].lockedKey = nil
+        return call
+    }
+
     @discardableResult func run(_ name: String, _ key: String, at node: UInt16) -> Call {
         send(.query(.script(ScriptRead(script(name, key)))), at: node, of: 8)
     }
 
-    func send(_ command: Command, at node: UInt16, of connection: UInt64 = 1) -> Call {
+    func send(_ command: Command, at node: UInt16, of connection: UInt64 = 1, isLocal: Bool = false) -> Call {
         let call = Call()
         let start = world.now
-        world[node].life?.server.execute(command, isLocal: false, connection: ConnectionID(rawValue: connection)) { [unowned world] in
+        world[node].life?.server.execute(command, isLocal: isLocal, connection: ConnectionID(rawValue: connection)) { [unowned world] in
             call.reply = $0
             call.roundTrips = (world.now - start).milliseconds / 60
         }
@@ -117,22 +127,19 @@ struct DistanceTests {
     /// The first read finds its key locked, and goes to the leader. A replica that fetches a snapshot forwards its reads in the same way.
     @Test func localReadDoesNotGoBackAfterAForwardedOne() {
         let cluster = Datacenters(.lease)
-        let follower = cluster.world[3]
-        func readLocally() -> Datacenters.Call {
-            let call = Datacenters.Call()
-            follower.life?.perform { follower.life?.server.execute(.query(.request("GET k")), isLocal: true) { call.reply = $0 } }
-            return call
-        }
         cluster.write("SET k new", at: 1)
         cluster.pass(35)
-        follower.lockedKey = bytes("k")
-        let first = readLocally()
-        cluster.pass(5)
-        follower.lockedKey = nil
-        follower.ledgerDelay = 500_000...500_000
+        let first = cluster.readLocallyWhileLocked("k", at: 3)
         #expect(cluster.wait(first).text == "new")
-        let second = cluster.wait(readLocally())
-        withKnownIssue("A READONLY read can show an older value than the one before") { #expect(second.text == "new") }
+        #expect(cluster.wait(cluster.readLocally("other", at: 3)).roundTrips < 0.1)
+        #expect(cluster.wait(cluster.readLocally("k", at: 3)).text == "new")
+    }
+
+    @Test(arguments: [ReadMode.lease, .quorum]) func busyKeyIsReadLocallyAgainAfterAForwardedRead(reads: ReadMode) {
+        let cluster = Datacenters(reads)
+        cluster.wait(cluster.readLocallyWhileLocked("k", at: 3))
+        let roundTrips = (0..<30).map { _ in cluster.wait(cluster.readLocally("k", at: 3)).roundTrips }
+        #expect(roundTrips.allSatisfy { $0 < 6 } && roundTrips.suffix(5).allSatisfy { $0 < 0.1 })
     }
 
     @Test func followerAmongThreeIsAsFreshAsWithALease() {

@@ -27,6 +27,7 @@ package final class ShardServer: CommandExecutor {
     private let procedurePort: any ProcedurePort
     private let clientProposals: ClientProposalHandler
     private let clientQueries: ClientQueryHandler
+    private let localReads: LocalReadHandler
     private let scriptWaitLimiter = ReadOnlyScriptWaitLimiter()
     private let keyChangeReporting: KeyChangeReporting
     private let operatorTasks: OperatorTasks
@@ -80,6 +81,7 @@ package final class ShardServer: CommandExecutor {
         tableHashExchange = TableHashExchange(replica, table: table, localClientPort: shardClient, messageTransport: messageTransport)
         self.snapshotExchange = SnapshotExchange(
             replica, peers: settings.peers, snapshotStorage: snapshots, messageTransport: messageTransport)
+        localReads = LocalReadHandler(replica, self.snapshotExchange, shardClient: shardClient)
         backupRequests = BackupRequests(shardName: settings.shard.name, replica, self.snapshotExchange)
         transactionRecovery = TransactionRecovery(
             ownShardName: settings.shard.name, timing: timing, procedureTimeout: settings.cluster.procedureTimeout)
@@ -276,6 +278,7 @@ package final class ShardServer: CommandExecutor {
         timer.recordFired()
         applyHistory.record(appliedUpTo: replica.group.appliedUpTo, at: timing.now)
         isHandlingInput = true
+        localReads.tick()
         shardClient.tick()
         clientQueries.blockedClients?.tick()
         keySenders.tick()
@@ -345,6 +348,7 @@ package final class ShardServer: CommandExecutor {
         include(replica.expiry.nextTickAt(under: replica.status.leads))
         include(replica.proposals.waitQueue.nextTimeoutCheckAt)
         include(shardClient.nextTickAt)
+        include(localReads.nextTickAt)
         include(clientQueries.blockedClients?.deadline)
         include(keyChangeReporting.nextCacheInvalidationAt)
         include(keySenders.deadline)
@@ -358,13 +362,11 @@ package final class ShardServer: CommandExecutor {
 
     // MARK: Executing clients' commands
 
-    /// Whether reads that may be stale, as after `READONLY`, go to the leader because this replica can't answer them. A witness has no
-    /// table, a replica that fetches a snapshot has an outdated one, and a non-member gets no heartbeats that bound its staleness. The
-    /// leader's answer is always fresh enough.
-    package var forwardsLocalReadsToLeader: Bool {
-        replica.isWitness || snapshotExchange.isFetching
-            || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
-    }
+    /// Whether a read that may be stale, as after `READONLY`, may go to the leader now.
+    package var forwardsLocalReadsToLeader: Bool { localReads.mayForwardReads }
+
+    /// Tells this replica that the leader has answered its node's local reads until now. The table must not show older values after those.
+    package func recordEarlierForwardedReads() { localReads.recordEarlierForwarding() }
 
     /// Whether the table is known to be within the staleness bound, so that it can answer reads after `READONLY`.
     package func checkTableIsFreshEnough() -> Bool {
@@ -377,19 +379,8 @@ package final class ShardServer: CommandExecutor {
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
         publishFeatureLevel()
-        if case .query(let query) = command, isLocal, !forwardsLocalReadsToLeader {
-            replica.reads.startLocalRead(query, waitsForLocks: !query.isFromClient) { [weak self] reply in
-                switch reply {
-                case .outcome(.failed(.locked)):
-                    // Send the read to the leader, since a retry here might always find the keys locked again. The leader puts the read
-                    // into the log, where it queues for the locks like a write.
-                    self?.forwardReadOfLockedKeys(query, of: connection, completion: completion)
-                case .failed(.replicaTooStale) where query.isFromClient && self?.replica.status.isReadable == true:
-                    // Without a lease, a leader's last quorum is at least a round trip old, which a tight bound may not allow.
-                    self?.execute(command, isLocal: false, connection: connection, completion: completion)
-                default: completion(reply)
-                }
-            }
+        if case .query(let query) = command, isLocal {
+            localReads.execute(query, of: connection, completion: completion)
         } else {
             shardClient.execute(command, of: connection, completion: completion)
         }
@@ -397,19 +388,6 @@ package final class ShardServer: CommandExecutor {
         // loop takes further requests.
         if messageTransport.queuedMessageCount >= ReadQueue.queriesPerTableBatch, !isHandlingInput { deliverLocalMessages() }
         // Schedule the end of the iteration, which sets the timer for the command's timeout. That is needed even if sending failed.
-        timing.scheduleEndOfIteration()
-    }
-
-    /// Forwards a local read to the leader, because its keys are locked in this replica's table. If the leader answers that the keys have
-    /// moved to another shard, the read waits here until the lock ends. By then this replica knows of the move, and can tell the router
-    /// where the keys are. Passing the leader's answer on earlier would fail the read.
-    private func forwardReadOfLockedKeys(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        shardClient.execute(.query(query), of: connection) { [weak self] reply in
-            guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReadsToLeader else {
-                return completion(reply)
-            }
-            replica.reads.startLocalRead(query, waitsForLocks: true, completion: completion)
-        }
         timing.scheduleEndOfIteration()
     }
 
@@ -514,6 +492,7 @@ package final class ShardServer: CommandExecutor {
         replica.close()
         keySenders.updateLeadership(nil)
         for completion in replica.reads.queue.localCallerCompletions { completion(.failed(.replicaRemoved)) }
+        localReads.close()
         operatorTasks.close()
     }
 

@@ -156,7 +156,10 @@ extension ShardAccess: CommandExecutor {
             shardClients.execute(command, of: connection, completion: completion)
             return timing.scheduleEndOfIteration()
         }
-        if isLocal, forwardsLocalReadsToLeader, localReplicaServer.checkTableIsFreshEnough() { forwardsLocalReadsToLeader = false }
+        if isLocal, forwardsLocalReadsToLeader, localReplicaServer.checkTableIsFreshEnough() {
+            forwardsLocalReadsToLeader = false
+            localReplicaServer.recordEarlierForwardedReads()
+        }
         guard isLocal, !forwardsLocalReadsToLeader else {
             return localReplicaServer.execute(command, isLocal: false, connection: connection, completion: completion)
         }
