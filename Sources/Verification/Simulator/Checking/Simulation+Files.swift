@@ -71,6 +71,8 @@ extension Simulation {
         }
         let content = table.content
         tablePeaks[shard.ordinal, default: content].raise(to: content)
+        // `watchTables` skips a node with bad pages, so only the other replicas show how much its table has held.
+        if node.damage?.hasBadPages == true, !shard.isWitness, let peak = tablePeaks[shard.ordinal] { node.fileCheck(path).hasHeld(peak) }
         let sizes = [
             node.fileCheck(path).problem(content), node.fileCheck(shard.ledgerPath).problem(node.acceptors[shard.ordinal].content),
         ]
