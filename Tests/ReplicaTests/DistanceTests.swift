@@ -142,6 +142,15 @@ struct DistanceTests {
         #expect(roundTrips.allSatisfy { $0 < 6 } && roundTrips.suffix(5).allSatisfy { $0 < 0.1 })
     }
 
+    @Test func overlappingReadsDoNotKeepEachOtherForwarded() {
+        let cluster = Datacenters(.lease)
+        cluster.wait(cluster.readLocallyWhileLocked("k0", at: 3))
+        let roundTrips = (0..<40).map {
+            cluster.wait(cluster.send(.query(.request("MGET k\($0) k\($0 + 1)")), at: 3, isLocal: true)).roundTrips
+        }
+        #expect(roundTrips[0] >= 1 && roundTrips.suffix(5).allSatisfy { $0 < 0.1 })
+    }
+
     @Test func followerAmongThreeIsAsFreshAsWithALease() {
         func staleReadCount(_ reads: ReadMode) -> Int {
             let cluster = Datacenters(reads, staleness: .milliseconds(220))

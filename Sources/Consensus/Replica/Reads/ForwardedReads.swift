@@ -6,9 +6,10 @@ import DecreeShardState
 /// Remembers which keys the leader has shown to local reads, as after `READONLY`, until this replica's table is at least as new. Meanwhile
 /// the table must not answer for those keys, since a value could go back.
 struct ForwardedReads {
-    enum Route {
+    enum Route: Equatable {
         case table
-        case leader
+        /// Reads of its keys have gone to the leader since this time.
+        case leader(since: Instant)
         /// The read waits until the table has caught up with the leader's answers.
         case wait
     }
@@ -37,13 +38,20 @@ struct ForwardedReads {
         let open = ([nil] + query.keys.all).compactMap { marks[$0] }.filter { !$0.isCovered(byTableAsOf: freshAsOf) }
         guard let since = open.map(\.since).min() else { return .table }
         let isTableNear = freshAsOf.map { now - $0 <= Self.waitMax } ?? false
-        return isTableNear && now - since >= Self.forwardingTimeMax ? .wait : .leader
+        return isTableNear && now - since >= Self.forwardingTimeMax ? .wait : .leader(since: since)
     }
 
     /// Records that a read of these keys goes to the leader. Returns what to pass to `recordAnswer`. Keyless reads count for all keys.
-    mutating func recordForwarding(of keys: [Key], at now: Instant) -> [Key?] {
+    ///
+    /// All keys take over the time `since` of the route. Otherwise overlapping `MGET`s would pass the forwarding from key to key forever.
+    mutating func recordForwarding(of keys: [Key], since: Instant) -> [Key?] {
         let marked: [Key?] = keys.isEmpty ? [nil] : keys
-        for key in marked { marks[key, default: Mark(since: now)].unansweredCount += 1 }
+        for key in marked {
+            var mark = marks[key] ?? Mark(since: since)
+            mark.since = mark.unansweredCount > 0 ? min(mark.since, since) : since
+            mark.unansweredCount += 1
+            marks[key] = mark
+        }
         return marked
     }
 

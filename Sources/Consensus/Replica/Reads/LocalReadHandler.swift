@@ -7,9 +7,12 @@ import DecreeShardState
 /// leader, whose answer is always fresh enough. A key's value never goes back when reads change from one to the other.
 final class LocalReadHandler {
     private struct Request {
+        /// Counts the requests in the order of their arrival.
+        let number: UInt64
         let query: Query
         let connection: ConnectionID
-        let completion: (ServiceReply) -> Void
+        var completion: (ServiceReply) -> Void
+        var waitingSince: Instant?
     }
 
     /// How often waiting reads look at the table's staleness. A quiescent group takes no step when that changes.
@@ -19,7 +22,10 @@ final class LocalReadHandler {
     private let snapshotExchange: SnapshotExchange
     private let shardClient: any ClientPort
     private var forwardedReads = ForwardedReads()
-    private var readsAwaitingTable: [(request: Request, since: Instant)] = []
+    private var requestCount: UInt64 = 0
+    private var waitingRequests: [Request] = []
+    /// The later reads of these connections wait too, to keep their order.
+    private var waitingConnections: Set<ConnectionID> = []
     private(set) var nextTickAt: Instant?
 
     init(_ replica: Replica, _ snapshotExchange: SnapshotExchange, shardClient: any ClientPort) {
@@ -40,36 +46,63 @@ final class LocalReadHandler {
     var mayForwardReads: Bool { lacksUsableTable || !forwardedReads.isEmpty }
 
     func execute(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        // A later read must not pass those that wait.
-        if !readsAwaitingTable.isEmpty { tick() }
-        start(Request(query: query, connection: connection, completion: completion))
+        requestCount += 1
+        start(Request(number: requestCount, query: query, connection: connection, completion: completion))
     }
 
     /// Records that the leader has answered local reads until now, without this handler.
-    func recordEarlierForwarding() { forwardedReads.recordAnswer(for: forwardedReads.recordForwarding(of: [], at: now), at: now) }
+    func recordEarlierForwarding() { forwardedReads.recordAnswer(for: forwardedReads.recordForwarding(of: [], since: now), at: now) }
 
     /// Starts the reads that need not wait any longer.
     func tick() {
-        guard let oldest = readsAwaitingTable.first else { return }
-        if now - oldest.since >= ForwardedReads.waitMax { forwardedReads.resumeForwarding(at: now) }
+        guard let oldest = waitingRequests.first?.waitingSince else { return }
+        if now - oldest >= ForwardedReads.waitMax { forwardedReads.resumeForwarding(at: now) }
         nextTickAt = nil
-        for (request, since) in exchange(&readsAwaitingTable, with: []) { start(request, waitingSince: since) }
+        waitingConnections = []
+        exchange(&waitingRequests, with: []).sorted { $0.number < $1.number }.forEach(start)
     }
 
     func close() {
-        for (request, _) in exchange(&readsAwaitingTable, with: []) { request.completion(.failed(.replicaRemoved)) }
+        for request in exchange(&waitingRequests, with: []) { request.completion(.failed(.replicaRemoved)) }
     }
 
-    private func start(_ request: Request, waitingSince: Instant? = nil) {
-        guard !lacksUsableTable else { return forward(request, markingKeys: []) }
-        switch route(for: request.query) {
-        case .table: readTable(request)
-        case .leader: forward(request, markingKeys: request.query.keys.all)
-        case .wait:
-            readsAwaitingTable.append((request, waitingSince ?? now))
-            nextTickAt = nextTickAt ?? now + Self.pollInterval
-            replica.timing.scheduleEndOfIteration()
+    /// A read that is bound for the leader also passes the table first, since it must not overtake earlier reads that are still there.
+    private func start(_ request: Request) {
+        guard !lacksUsableTable else { return forward(request, markingKeys: [], since: now) }
+        let firstRoute = route(for: request.query)
+        guard firstRoute != .wait, !waitingConnections.contains(request.connection) else { return wait(request) }
+        replica.reads.startLocalRead(request.query, waitsForLocks: !request.query.isFromClient) { [weak self] reply in
+            guard let self else { return request.completion(reply) }
+            handle(reply, ofTableTo: request, firstRoute: firstRoute)
         }
+    }
+
+    private func handle(_ reply: ServiceReply, ofTableTo request: Request, firstRoute: ForwardedReads.Route) {
+        guard case .outcome(let outcome) = reply else {
+            // Without a lease, a leader's last quorum is at least a round trip old, which a tight bound may not allow.
+            guard case .failed(.replicaTooStale) = reply, request.query.isFromClient, replica.status.isReadable else {
+                return request.completion(reply)
+            }
+            return forward(request, markingKeys: request.query.keys.all, since: now)
+        }
+        guard !waitingConnections.contains(request.connection) else { return wait(request) }
+        // The table may have caught up only after this read, or an earlier read of its keys may have gone to the leader meanwhile.
+        switch firstRoute == .table ? route(for: request.query) : firstRoute {
+        case .wait: wait(request)
+        case .leader(let since) where outcome == .failed(.locked): forwardReadOfLockedKeys(request, since: since)
+        case .leader(let since): forward(request, markingKeys: request.query.keys.all, since: since)
+        case .table where outcome == .failed(.locked): forwardReadOfLockedKeys(request, since: now)
+        case .table: request.completion(reply)
+        }
+    }
+
+    private func wait(_ request: Request) {
+        var request = request
+        request.waitingSince = request.waitingSince ?? now
+        waitingRequests.append(request)
+        if request.connection.isRealClientConnection { waitingConnections.insert(request.connection) }
+        nextTickAt = nextTickAt ?? now + Self.pollInterval
+        replica.timing.scheduleEndOfIteration()
     }
 
     private func route(for query: Query) -> ForwardedReads.Route {
@@ -83,38 +116,24 @@ final class LocalReadHandler {
         return isLeader ? .table : forwardedReads.route(for: query, freshAsOf: freshAsOf, at: now)
     }
 
-    private func readTable(_ request: Request) {
-        replica.reads.startLocalRead(request.query, waitsForLocks: !request.query.isFromClient) { [weak self] reply in
-            guard let self else { return request.completion(reply) }
-            switch reply {
-            case .outcome(.failed(.locked)): forwardReadOfLockedKeys(request)
-            case .failed(.replicaTooStale) where request.query.isFromClient && replica.status.isReadable:
-                // Without a lease, a leader's last quorum is at least a round trip old, which a tight bound may not allow.
-                forward(request, markingKeys: request.query.keys.all)
-            // An earlier read of the same keys has gone to the leader while the table had this one.
-            case .outcome where route(for: request.query) != .table: start(request)
-            default: request.completion(reply)
-            }
-        }
-    }
-
     /// Sends the read to the leader, since a retry here might always find the keys locked again. The leader puts the read into the log,
     /// where it queues for the locks like a write.
     ///
     /// If the leader answers that the keys have moved to another shard, the read waits here until the lock ends. By then this replica knows
     /// of the move, and can tell the router where the keys are. Passing the leader's answer on earlier would fail the read.
-    private func forwardReadOfLockedKeys(_ request: Request) {
-        let checked = Request(query: request.query, connection: request.connection) { [weak self] reply in
+    private func forwardReadOfLockedKeys(_ request: Request, since: Instant) {
+        var checked = request
+        checked.completion = { [weak self] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !lacksUsableTable else {
                 return request.completion(reply)
             }
             replica.reads.startLocalRead(request.query, waitsForLocks: true, completion: request.completion)
         }
-        forward(checked, markingKeys: request.query.keys.all)
+        forward(checked, markingKeys: request.query.keys.all, since: since)
     }
 
-    private func forward(_ request: Request, markingKeys keys: [Key]) {
-        let marked = request.query.isFromClient ? forwardedReads.recordForwarding(of: keys, at: now) : []
+    private func forward(_ request: Request, markingKeys keys: [Key], since: Instant) {
+        let marked = request.query.isFromClient ? forwardedReads.recordForwarding(of: keys, since: since) : []
         shardClient.execute(.query(request.query), of: request.connection) { [weak self] reply in
             if let self { forwardedReads.recordAnswer(for: marked, at: now) }
             request.completion(reply)
