@@ -16,11 +16,25 @@ struct RecoveryTests {
         (["--server", "false {dir} {port}", "--scenarios", "frozen"], "needs failover"),
         (["--server-port", "1"], "only with --server"),
         (["--repair-seconds", "0"], "above 0"),
+        (["--program", "no such"], "'no such' is not an executable"),
+        (["--baseline", "report.json"], "needs --rounds 4"),
+        (["--baseline", "/etc/passwd", "--rounds", "4", "--systems", "decree"], "is not a report"),
+        (["--kill", "true"], "only with --endpoint"),
+        (["--endpoint", "127.0.0.1:1"], "give --kill and --start"),
+        (["--endpoint", "127.0.0.1:1", "--kill", "true", "--start", "true"], "write {node} or {host}"),
+        (["--endpoint", "127.0.0.1:1", "--systems", "etcd"], "not with --systems"),
     ])
     func invalidRecoveryOptionsAreRefused(words: [String], complaint: String) {
         let testbed = Testbed(program: "/bin/false", directory: NSTemporaryDirectory(), say: { _ in })
         let failure = #expect(throws: BenchFailure.self) { try testbed.run(Recovery.parse(words).run) }
         #expect(failure?.description.contains(complaint) == true)
+    }
+
+    @Test(arguments: [
+        ([0.26, 0.25, 0.27, 0.24, 0.28], true), ([0.21, 0.22, 0.215, 0.225, 0.22], false), ([0.18, 0.3, 0.19, 0.4, 0.35], false),
+    ])
+    func gateFailsOnlyIfTheSpreadDoesNotExplainALongerMedian(times: [Double], isSlower: Bool) {
+        #expect(RecoveryGate.isSlower(times, than: [0.2, 0.19, 0.21, 0.205, 0.195]) == isSlower)
     }
 
     @Test(arguments: [(100, 0.001, false), (80, 0.001, true), (100, 0.5, true)])

@@ -6,6 +6,8 @@ import DecreePaxos
 import DecreeProcesses
 import Foundation
 import Testing
+import Synchronization
+import DecreeRESP
 
 private let installedPeers: [String] = [("valkey", "valkey-server"), ("kvrocks", "kvrocks")].compactMap { system, program in
     Program.path(of: program) == nil ? nil : system
@@ -22,6 +24,51 @@ extension ClusterTests {
         }
         for figure in findings.flatMap(\.figures) where ["current after", "first write", "one node", "received"].contains(figure.name) {
             #expect(figure.value > 0, "\(figure.name)")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4))) func recoveryBenchmarkRunsAClusterFilesLayoutAndFailsItsLimit() async throws {
+        let shards = "  low: { keys: '..m', nodes: [dc2, dc3], witnesses: [dc4] }\n  high: { keys: 'm..', nodes: [dc1] }"
+        try await withCluster(try Cluster(nodeCount: 4, shards: shards, settings: "reads: lease\n")) { cluster in
+            let options = "--config \(cluster.configuration) --scenarios all --sizes 200 --clients 4 --limit 1ms"
+            let report = try measure(Recovery.parse(words(options)).run)
+            cluster.expect(report.failures == [] && report.text.contains("has 4 nodes, and keys in 2 shards"), report.text)
+            cluster.expect(report.regressions.count == 2, "both first write and every shard take over 1 ms: \(report.regressions)")
+            cluster.expect(report.html.contains("Where a start's time went") && report.json.contains("catching up"), "no phases")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(4))) func recoveryBenchmarkOfARunningClusterAsksFirstAndLeavesOnlyOthersKeys() async throws {
+        try await withCluster { cluster in
+            try cluster.startServing()
+            cluster.insist("SET", "a:mine", "1")
+            // The commands only leave requests. This test carries them out, since it owns the processes.
+            let isOver = Atomic(false)
+            let operatorThread = Worker("operator") { [requests = cluster.directory] in
+                _ = Deadline(240).wait(pollMilliseconds: 5) {
+                    for node in cluster.nodes {
+                        if unlink("\(requests)/start-\(node.name)") == 0 { _ = try? cluster.start(node) }
+                        guard access("\(requests)/kill-\(node.name)", F_OK) == 0 else { continue }
+                        cluster.kill([node])
+                        unlink("\(requests)/kill-\(node.name)")
+                    }
+                    return isOver.load(ordering: .relaxed)
+                }
+            }
+            defer {
+                isOver.store(true, ordering: .relaxed)
+                operatorThread.join()
+            }
+            let kill = "cd \(cluster.directory); touch kill-{node}; while [ -e kill-{node} ]; do sleep 0.01; done"
+            let command =
+                [DecreeExecutable.path, "bench", "recovery", "--endpoint", "\(cluster.nodes[0].client)", "--kill", kill]
+                + ["--start", "touch \(cluster.directory)/start-{node}", "--directory", cluster.directory]
+                + "--scenarios follower --keys 200 --clients 4 --missed 100 --away 0.1".split(separator: " ").map(String.init)
+            let unasked = try Program.run(command)
+            cluster.expect(unasked.ending == .exited(64) && unasked.output.contains("give --yes"), unasked.output)
+            let (ending, output) = try Program.run(command + ["--yes"], seconds: 200)
+            cluster.expect(ending == .exited(0) && output.contains("Decree: 0 of "), output)
+            cluster.expect(cluster.insist("DBSIZE") == .integer(1), "keys are left: \(cluster.insist("SCAN", "0"))")
         }
     }
 

@@ -15,6 +15,7 @@ struct LedgerModel {
     private var starts: [Boot] = []
     private(set) var peers: [StoredPeerRecord] = []
     private(set) var promise = Ballot.zero
+    private(set) var mayHaveGranted = true
     private(set) var chosenUpTo = Slot.none
     private(set) var membership = Membership(stage: .bootstrapping, genesis: [])
     private(set) var configurations: [ChosenConfiguration] = []
@@ -72,6 +73,7 @@ struct LedgerModel {
             chosenUpTo = max(chosenUpTo, slot)
         }
         if let change = write.membership { membership = change }
+        mayHaveGranted = write.mayHaveGranted ?? mayHaveGranted
         for memory in write.peers {
             peers.removeAll { $0.replica.node == memory.replica.node }
             peers.append(memory)
@@ -130,7 +132,8 @@ struct LedgerModel {
         return LedgerState(
             identity: ReplicaIdentity(node: node, incarnation: incarnation, boot: boot), promise: promise, recordedChosenUpTo: chosenUpTo,
             appliedUpTo: appliedUpTo, membership: membership, configurations: configurations, settings: settings, rows: rows,
-            compactedUpTo: compactedUpTo, stamp: stamp(chosenUpTo), origin: origin, starts: starts, peers: peers)
+            compactedUpTo: compactedUpTo, stamp: stamp(chosenUpTo), origin: origin, starts: starts, peers: peers,
+            mayHaveGranted: mayHaveGranted)
     }
 
     /// Rows for a peer that needs older entries than those in memory.

@@ -44,6 +44,24 @@ import Testing
         #expect(try shell(replicas.ledgerPath, "SELECT witness_id FROM older_copy") == "3")
     }
 
+    @Test func ledgerSaysThatALeaseMayBeGrantedUnlessItHasRecordedOtherwise() throws {
+        for (number, value) in [(1, false), (2, true), (3, false)] as [(UInt64, Bool)] {
+            let replica = try replicas.open()
+            #expect(replica.ledgerState.mayHaveGranted == !value)
+            replica.ledger.commit(LedgerWrite(number: number, mayHaveGranted: value))
+            replica.close()
+        }
+    }
+
+    /// With an outdated number, each start would run all migrations in memory.
+    @Test func newFilesHaveTheChecksumsOfIntactViewsAndTriggers() throws {
+        try replicas.open().close()
+        let found = try [replicas.ledgerPath, replicas.tablePath()].map {
+            try ViewsAndTriggers.checksum(in: Connection(path: $0, access: .readOnly, busyTimeout: 0))
+        }
+        #expect(found == ViewsAndTriggers.intactChecksums)
+    }
+
     /// A ledger of release 0.1.0 only counts its boots.
     @Test func ledgerMigrationKeepsBootCount() throws {
         try replicas.open().close()

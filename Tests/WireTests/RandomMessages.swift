@@ -120,7 +120,7 @@ struct MessageMaker {
                     ballot: ballot(), sentAt: instant(), acknowledgement: acknowledgement(), chosenUpTo: slot(), appliedUpTo: slot(),
                     probe: instant(), hasFreeSpace: coin(), supportedLevel: level(), connectedVoterCount: version > 3 ? UInt8(count(9)) : 0,
                     isQuiescent: version > 3 && coin(), storedUpTo: version > 3 && coin() ? slot() : nil,
-                    syncTime: version > 3 ? .milliseconds(Int64(count(9000))) : nil)),
+                    syncTime: version > 3 ? .milliseconds(Int64(count(9000))) : nil, withholdsGrant: coin())),
             .fetch(Fetch(from: slot(), through: slot(), messageCount: version > 3 ? UInt16(count(9)) : 1)),
             .chosenEntries(
                 ChosenEntries(

@@ -453,6 +453,8 @@ final class Replica {
         log.commit(afterFlushing: network, timing)
     }
 
+    func expediteFirstElection() { electionLimiterClient.isAwaitedByClients = true }
+
     private var mayCampaign: Bool {
         let preferredPeer = group.preferredLeader == group.identity.node ? nil : group.preferredLeader
         return electionLimiterClient.mayCampaign(status, preferredPeer: preferredPeer, at: timing.now)

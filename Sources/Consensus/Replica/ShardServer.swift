@@ -125,6 +125,9 @@ package final class ShardServer: CommandExecutor {
     /// The kinds of storage result that must wake the event loop. The others can wait until the shard's next input or its next deadline.
     package var awaitedCompletions: CompletionWakeFilter { replica.awaitedCompletions }
 
+    /// Lets this replica campaign ahead of the node's others, because commands have waited for it to open.
+    package func expediteFirstElection() { replica.expediteFirstElection() }
+
     // MARK: Settings, messages, storage events and timers
 
     /// Adopts changed settings: the nodes, the placement of replicas, the shards that receive keys, or the read mode. Limits and timing

@@ -59,8 +59,8 @@ package enum Catalog {
     /// One default-initialized operation for each operation code.
     package static let variants: [any DataOperation] = operations.flatMap { $0.erasedVariants }
 
-    private static let reads: [(any ReadOperation)?] = tableByCode { $0 as? any ReadOperation }
-    private static let writes: [AnyWrite?] = tableByCode { ($0 as? any WriteOperation)?.typeErased }
+    private static let reads: [(any ReadOperation)?] = tableByCode { $0.asRead }
+    private static let writes: [AnyWrite?] = tableByCode { $0.asWrite }
 
     /// Returns the default-initialized operation with this code, from which decoding starts.
     package static func read(_ number: UInt8, isCollection: Bool) -> (any ReadOperation)? { reads[index(number, isCollection)] }
@@ -81,5 +81,6 @@ package enum Catalog {
 }
 
 extension DataOperation {
-    fileprivate var erasedVariants: [any DataOperation] { variants }
+    /// Converts each element statically. Converting the whole array would cast at run time, which is slow the first time for each type.
+    fileprivate var erasedVariants: [any DataOperation] { variants.map { $0 as any DataOperation } }
 }

@@ -27,6 +27,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 15, name: "V0015_whole_keys", release: "0.7.0", sql: PackageResources.V0015_whole_keys_sql),
         Migration(
             number: 16, name: "V0016_ledger_guards_roll_back", release: "0.8.0", sql: PackageResources.V0016_ledger_guards_roll_back_sql),
+        Migration(number: 17, name: "V0017_no_grants", release: "0.8.0", sql: PackageResources.V0017_no_grants_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),

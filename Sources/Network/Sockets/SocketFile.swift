@@ -11,14 +11,20 @@ package struct SocketFile: Sendable {
     /// The bound socket. The caller listens on it, and closes it.
     package let descriptor: Int32
     private let path: String
+    /// Nil for an inherited socket, whose file belongs to the service manager.
     private let inode: UInt?
 
     /// Binds the socket, replacing a stale file of an earlier process. No client can connect before the caller listens, and by then the
     /// file has its mode.
     package init(binding socket: UnixSocket) throws(Problem) {
         if let text = Self.problem(at: socket.path) { throw Problem(description: text) }
-        unlink(socket.path)
         path = socket.path
+        if let inherited = InheritedSockets.descriptor(forPath: path) {
+            (descriptor, inode) = (InheritedSockets.duplicate(inherited), nil)
+            guard descriptor >= 0 else { throw Problem(description: SocketListeners.reason(errno)) }
+            return
+        }
+        unlink(socket.path)
         descriptor = Self.makeSocket()
         let code = Self.withSocketAddress(descriptor, socket.path) { bind($0, $1, $2) }
         guard code == 0, chmod(socket.path, socket.mode) == 0 else {
@@ -32,11 +38,12 @@ package struct SocketFile: Sendable {
 
     /// Deletes the socket's file, unless another process has replaced it. The descriptor must still be open, or the inode may be reused.
     package func remove() {
-        if Self.status(path)?.st_ino == inode { unlink(path) }
+        if let inode, Self.status(path)?.st_ino == inode { unlink(path) }
     }
 
     /// Why this process could not listen at the absolute `path`. Nil if it could. Changes nothing.
     package static func problem(at path: String) -> String? {
+        guard InheritedSockets.descriptor(forPath: path) == nil else { return nil }
         let folder = String(path.dropLast(path.reversed().prefix { $0 != "/" }.count))
         guard access(folder, W_OK | X_OK) == 0 else {
             let reason = SocketListeners.reason(errno)

@@ -20,7 +20,11 @@ package enum SocketListeners {
     private static func bind(
         _ bootstrap: ServerBootstrap, to addresses: [SocketAddress], _ eventLoop: any EventLoop
     ) -> EventLoopFuture<[any Channel]> {
-        let channels = addresses.map { bootstrap.bind(to: $0) }
+        let channels = addresses.map { address -> EventLoopFuture<any Channel> in
+            guard let inherited = InheritedSockets.descriptor(for: address) else { return bootstrap.bind(to: address) }
+            let own = InheritedSockets.duplicate(inherited)
+            return own < 0 ? eventLoop.makeFailedFuture(IOError(errnoCode: errno, reason: "fcntl")) : bootstrap.withBoundSocket(own)
+        }
         return EventLoopFuture.whenAllComplete(channels, on: eventLoop).flatMapThrowing { results in
             let open = results.compactMap { try? $0.get() }
             let errors = results.compactMap { result in if case .failure(let error) = result { error } else { nil } }

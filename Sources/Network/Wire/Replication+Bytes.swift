@@ -104,7 +104,8 @@ extension HeartbeatReply {
         chosenUpTo.write(to: &bytes)
         appliedUpTo.write(to: &bytes)
         probe.write(to: &bytes)
-        bytes.writeFlag(hasFreeSpace)
+        // The second flag needs no negotiated version: it is set only in groups whose members all know it.
+        bytes.writeFlags(hasFreeSpace, withholdsGrant)
         supportedLevel.write(to: &bytes, version: version)
         guard version > WireVersion.first else { return }
         bytes.writeLittleEndian(connectedVoterCount)
@@ -120,7 +121,7 @@ extension HeartbeatReply {
         let chosenUpTo = try Slot(from: &reader)
         let appliedUpTo = try Slot(from: &reader)
         let probe = try Instant(from: &reader)
-        let hasFreeSpace = try reader.flag()
+        let (hasFreeSpace, withholdsGrant) = try reader.flags()
         let level = try FeatureLevel(from: &reader)
         let connectedVoterCount: UInt8 = reader.version > WireVersion.first ? try reader.integer() : 0
         let (isQuiescent, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
@@ -129,7 +130,8 @@ extension HeartbeatReply {
             probe: probe, hasFreeSpace: hasFreeSpace, supportedLevel: level, connectedVoterCount: connectedVoterCount,
             isQuiescent: isQuiescent,
             storedUpTo: hasStored ? try Slot(from: &reader) : nil,
-            syncTime: reader.version > WireVersion.first ? .milliseconds(Int64(try reader.integer(as: UInt16.self))) : nil)
+            syncTime: reader.version > WireVersion.first ? .milliseconds(Int64(try reader.integer(as: UInt16.self))) : nil,
+            withholdsGrant: withholdsGrant)
     }
 }
 

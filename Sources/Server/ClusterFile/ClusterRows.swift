@@ -25,7 +25,7 @@ package struct ClusterRows: Hashable, Sendable {
     package init(text: String) {
         values = [:]
         var settings: [(name: String, value: Yams.Node)] = []
-        for field in Self.fields(try? Yams.compose(yaml: text)) where !Self.nodeLocalFields.contains(field.name) {
+        for field in Self.fields(try? YAMLSource.compose(text)) where !Self.nodeLocalFields.contains(field.name) {
             if Self.lists.contains(field.name) { set(field.name, Self.fields(field.value)) } else { settings.append(field) }
         }
         set("settings", settings.sorted { $0.name < $1.name }.map { ($0.name, Self.backwardCompatibleForm($0.value, of: $0.name)) })
@@ -40,7 +40,7 @@ package struct ClusterRows: Hashable, Sendable {
 
     /// Returns these rows as a cluster file, with the `tls` and user fields copied from `file`. If given, `users` replaces the user lines.
     package func text(withAccessOf file: String, users: [String]? = nil) -> String {
-        let local = Self.fields(try? Yams.compose(yaml: file)).filter { Self.nodeLocalFields.contains($0.name) }
+        let local = Self.fields(try? YAMLSource.compose(file)).filter { Self.nodeLocalFields.contains($0.name) }
         let lines: [String] = local.map { name, value in
             if name == "users", let users { "users: \(Self.yamlBlockScalar(users))\n" } else { "\(name): \(Self.inlineYAML(value))\n" }
         }
@@ -65,7 +65,7 @@ package struct ClusterRows: Hashable, Sendable {
         var all = names(list).filter { $0 != name || value != nil }
         if value != nil, !all.contains(name) { all.insert(name, at: all.firstIndex { $0 == after }.map { $0 + 1 } ?? all.count) }
         values[list] = (list == "settings" ? all.sorted() : all).joined(separator: " ")
-        values[key] = value.flatMap { try? Yams.compose(yaml: $0) }.map(Self.inlineYAML)
+        values[key] = value.flatMap { try? YAMLSource.compose($0) }.map(Self.inlineYAML)
     }
 
     /// Removes the shard's fields that are named in `dropped`, and adds the `new` ones, which replace fields of the same names.
@@ -116,7 +116,7 @@ package struct ClusterRows: Hashable, Sendable {
     }
 
     private func fields(ofRow key: String) -> [String] {
-        Self.fields(try? Yams.compose(yaml: values[key] ?? "")).map { "\($0.name): \(Self.inlineYAML($0.value))" }
+        Self.fields(try? YAMLSource.compose(values[key] ?? "")).map { "\($0.name): \(Self.inlineYAML($0.value))" }
     }
 
     private mutating func change(row key: String, dropping dropped: [String], adding new: [String]) {

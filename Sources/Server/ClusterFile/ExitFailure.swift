@@ -14,6 +14,8 @@ package struct ExitFailure: Error, Hashable, Sendable, CustomStringConvertible {
     package var isUnavailable: Bool { code == 69 }
     /// The operating system reported an error, or the data on disk is unusable.
     package static func inputOutput(_ text: String) -> ExitFailure { ExitFailure(description: text, code: 74) }
+    /// A benchmark has measured a time that is longer than its limit or its baseline.
+    package static func tooSlow(_ text: String) -> ExitFailure { ExitFailure(description: text, code: 75) }
     /// The request is inconsistent, or conflicts with the existing state.
     package static func configuration(_ text: String) -> ExitFailure { ExitFailure(description: text, code: 78) }
 }

@@ -7,6 +7,9 @@ final class YAMLSource {
 
     init(file: String) { self.file = file }
 
+    /// Parses without guessing the types of scalars. All are read as text, and the regular expressions for guessing would slow each start.
+    static func compose(_ text: String) throws -> Yams.Node? { try Yams.compose(yaml: text, .basic) }
+
     func recordLine(_ path: String, line: Int?) { lines[path] = line }
 
     /// A problem with the field at `path`. It names the line of that field, or else of the nearest enclosing field.
@@ -19,7 +22,7 @@ final class YAMLSource {
     func root(of text: String) throws(ConfigurationProblem) -> YAMLFields {
         let root: Yams.Node?
         do {
-            root = try Yams.compose(yaml: text)
+            root = try Self.compose(text)
         } catch {
             throw problem(with: error)
         }

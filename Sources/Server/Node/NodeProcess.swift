@@ -14,6 +14,7 @@ package enum NodeProcess {
         let log = NodeLog.makeLogger(node: nodeName, logSettings)
         let requests = ProcessRequests(includesEndOfInput: stopsWhenInputEnds)
         let manager = ServiceManager.ofThisProcess
+        var processStartedAt = ProcessUsage.startedAt
         var recovery: Result<[String], ExitFailure>?
         while true {
             manager?.notifyStatus("opens its files in \(directory)")
@@ -22,8 +23,12 @@ package enum NodeProcess {
             }
             let node = try await RunningNode(
                 configurationPath: configurationPath, nodeName: nodeName, directory: directory, eventLoops: eventLoops, manager: manager,
-                log: log, control: ProcessControl(request: requests.add, recovery: recovery), login: login)
-            if manager?.notifyReady() == false { log.warning("NOTIFY_SOCKET: nobody there takes the message that this node is ready") }
+                log: log, control: ProcessControl(request: requests.add, recovery: recovery), login: login,
+                processStartedAt: processStartedAt.take())
+            // Readiness waits for all replicas, or a rolling restart would stop the next node too early.
+            node.start.whenAllAreOpened {
+                if manager?.notifyReady() == false { log.warning("NOTIFY_SOCKET: nobody there takes the message that this node is ready") }
+            }
             switch await requests.next() {
             case .stop(let reason):
                 log.notice("stopping: \(reason)")

@@ -10,6 +10,7 @@ import DecreeStatus
 import Foundation
 package import Logging
 import Synchronization
+package import DecreePaxos
 
 /// A node whose files and ports are open.
 package final class RunningNode: Sendable {
@@ -17,6 +18,7 @@ package final class RunningNode: Sendable {
     private let requests: MapFollowerQueue
     private let storage: NodeStorage
     private let runtime: NodeRuntimeHandle
+    let start: StartReport
     private let mapFollowerTask: Task<Void, Never>
     private let mapPollerTask: Task<Void, Never>
     private let accessFilesWatchTask: Task<Void, Never>
@@ -27,8 +29,10 @@ package final class RunningNode: Sendable {
     /// settings, and keeps running after its removal. The default for `eventLoops` depends on the core count.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
-        control: ProcessControl? = nil, login: PasswordPolicy = .decidedByClusterFile
+        control: ProcessControl? = nil, login: PasswordPolicy = .decidedByClusterFile, processStartedAt: Instant? = nil
     ) async throws(ExitFailure) {
+        let start = StartReport(beginningAt: processStartedAt ?? BootClock.now, manager: manager, log: log)
+        self.start = start
         let loopCount = eventLoops ?? LoopPlacement.defaultCount()
         try Self.validate(loopCount: loopCount)
         let openFiles = OpenFileBudget.withRaisedLimit()
@@ -55,7 +59,7 @@ package final class RunningNode: Sendable {
         // Storage's pools take as many threads as they can get, so reserve some for the event loops, the HTTP port and Dispatch.
         let storage = try ThreadReservation.withReservedThreads(loopCount + 1 + ThreadReservation.dispatchThreadCount) {
             () throws(ExitFailure) in
-            try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
+            try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, start: start, log: log)
         }
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.logReplicaState(cluster, to: log)
@@ -86,7 +90,7 @@ package final class RunningNode: Sendable {
         let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name), log: log)
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
         let context = NodeContext(
-            groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,
+            groups: groups, node: node, storage: storage, start: start, mailboxes: mailboxes, disk: disk, scripts: scripts,
             encryption: access.encryption, sharedInfo: SharedNodeInfo(users: protection.effectiveUsers(users)),
             clusterFileText: configuration.redactedText,
             mapIdentity: MapIdentity(in: directory, hadMapAtStartup: hasMap), requests: requests, manager: manager, log: log)
@@ -147,6 +151,7 @@ package final class RunningNode: Sendable {
     /// Hands leadership over, answers the requests in flight and closes the files. Later calls do nothing.
     package func stop() async {
         guard !isStopped.exchange(true, ordering: .relaxed) else { return }
+        start.stop()
         storage.closedReplicas.interruptChecks()
         accessFilesWatchTask.cancel()
         mapPollerTask.cancel()

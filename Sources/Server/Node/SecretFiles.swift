@@ -32,13 +32,19 @@ package enum SecretFiles {
 
     /// Protects a cluster file and its former version, if they have secrets. Returns the warnings.
     package static func protectClusterFile(at path: String) -> [String] {
-        [path, path + ".former"].filter { (try? ParsedFile(path: $0))?.hasSecrets == true }.compactMap(restrictToOwner)
+        [path, path + ".former"].filter { sharedMode(of: $0) != nil && (try? ParsedFile(path: $0))?.hasSecrets == true }.compactMap(
+            restrictToOwner)
+    }
+
+    /// The mode of a file that others than its owner may use. Nil for any other file, or none.
+    private static func sharedMode(of path: String) -> mode_t? {
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_mode & 0o077 != 0 ? status.st_mode : nil
     }
 
     /// Restricts a file or a directory to its owner, if it exists. Returns a warning if that fails.
     private static func restrictToOwner(_ path: String) -> String? {
-        var status = stat()
-        guard stat(path, &status) == 0, status.st_mode & 0o077 != 0, chmod(path, status.st_mode & 0o7700) != 0 else { return nil }
+        guard let mode = sharedMode(of: path), chmod(path, mode & 0o7700) != 0 else { return nil }
         return "\(OutputFile.failure("protect", path)); other users may read password hashes there, so run chmod go= on it"
     }
 }

@@ -33,6 +33,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var certificate: Certificate?
     /// True with `replace: automatic`. Nil otherwise.
     package var replacesAutomatically: Bool?
+    /// Nil before release 0.8.0.
+    package var start: Start?
 
     /// The time until the certificates expire. A negative value means expired.
     package struct Certificate: Codable, Hashable, Sendable {
@@ -152,7 +154,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var stall: String?
         /// Describes another program whose open transaction makes a write-ahead log grow.
         package var longReader: String?
-        /// True while the replica is closed to check or rebuild its table.
+        /// True while the replica has yet to open after the start, or is closed to check or rebuild its table.
         package var isCheckingTable: Bool?
         /// The progress of that check. Nil while it is queued, and before release 0.7.0.
         package var checkProgress: String?

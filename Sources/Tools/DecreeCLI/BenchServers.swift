@@ -30,8 +30,25 @@ struct BenchRecovery: ParsableCommand {
 
     @OptionGroup var benchmark: Recovery
     @OptionGroup var testbed: TestbedOptions
+    @OptionGroup var login: Login
 
-    func run() throws { try testbed.run(benchmark.run) }
+    func run() throws {
+        var relays: [TLSRelay] = []
+        defer { withExtendedLifetime(relays) {} }
+        try testbed.run { testbed in
+            var testbed = testbed
+            testbed.reach = { address in
+                let access = try login.access(endpoint: address)
+                var endpoint = try Endpoint(address)
+                endpoint.login = access.password.map { [access.user ?? "default", $0] }
+                guard access.authorityPath != nil else { return endpoint }
+                relays.append(try TLSRelay(access))
+                endpoint.relayPath = relays.last?.path
+                return endpoint
+            }
+            return try benchmark.run(on: testbed)
+        }
+    }
 }
 
 struct BenchWan: ParsableCommand {
@@ -76,7 +93,7 @@ struct TestbedOptions: ParsableArguments {
 
     /// Runs the benchmark and prints its report. Then throws an error if a figure is out of bounds.
     func run(_ benchmark: (Testbed) throws -> FindingReport) throws {
-        let failures: [String] = try mappingToExitFailure {
+        let report: FindingReport = try mappingToExitFailure {
             try output.check()
             // Decree's servers run as processes of this same program.
             let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path
@@ -87,8 +104,9 @@ struct TestbedOptions: ParsableArguments {
             }
             StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
-            return report.failures
+            return report
         }
-        guard failures.isEmpty else { throw ExitFailure.unavailable("out of bounds: " + failures.joined(separator: "; ")) }
+        guard report.failures.isEmpty else { throw ExitFailure.unavailable("out of bounds: " + report.failures.joined(separator: "; ")) }
+        guard report.regressions.isEmpty else { throw ExitFailure.tooSlow("too slow: " + report.regressions.joined(separator: "; ")) }
     }
 }

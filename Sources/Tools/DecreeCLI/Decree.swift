@@ -28,7 +28,7 @@ struct Decree: AsyncParsableCommand {
             guard !ProcessSetup.arguments.isEmpty else {
                 throw ExitFailure.usage("can't read the arguments: mount /proc, or unset LD_PRELOAD")
             }
-            var command = try parseAsRoot(Array(ProcessSetup.arguments.dropFirst()))
+            var command = try parseCommand(Array(ProcessSetup.arguments.dropFirst()))
             // Skip the checks of threads and libraries when only help is printed.
             if !(command is Decree), type(of: command).configuration.commandName != "help" {
                 ProcessSetup.requireThreads()
@@ -47,6 +47,12 @@ struct Decree: AsyncParsableCommand {
             guard !(error is ExitCode), exitCode(for: error) == .validationFailure else { exit(withError: error) }
             exitProcess(with: .usage(usageLine(for: error)))
         }
+    }
+
+    /// Parses `serve` without the other commands, whose setup would delay each restart. Help and errors come from the whole parser.
+    private static func parseCommand(_ arguments: [String]) throws -> any ParsableCommand {
+        if arguments.first == "serve", let serve = try? Serve.parseAsRoot(Array(arguments.dropFirst())) as? Serve { return serve }
+        return try parseAsRoot(arguments)
     }
 
     private static func exitProcess(with failure: ExitFailure) -> Never {

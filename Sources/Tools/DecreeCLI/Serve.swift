@@ -4,6 +4,7 @@ import DecreeClusterFile
 import DecreeLaunch
 import DecreeNode
 import DecreeStatus
+import DecreeSockets
 
 struct Serve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -41,6 +42,7 @@ struct Serve: AsyncParsableCommand {
         let loopCount = try Variable.eventLoops.value(unless: eventLoops)
         if let loopCount { try RunningNode.validate(loopCount: loopCount) }
         guard node.directory != "" else { throw ExitFailure.usage("--data is empty: name the node's directory") }
+        do { try InheritedSockets.adopt() } catch { throw ExitFailure.configuration("\(error)") }
         let local = node.local
         if isSingleNode {
             single.exportPassword()

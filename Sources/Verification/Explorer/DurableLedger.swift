@@ -8,6 +8,8 @@ struct DurableLedger: Hashable {
     private var places: [Entry?] = []
     /// The configurations chosen after the initial one.
     private var configurations: [ChosenConfiguration] = []
+    /// Nil until the replica has written it.
+    private var mayHaveGranted: Bool?
 
     var last: Slot { Slot(UInt64(places.count)) }
 
@@ -22,6 +24,7 @@ struct DurableLedger: Hashable {
             promise = ballot
         }
         configurations += write.configurations
+        mayHaveGranted = write.mayHaveGranted ?? mayHaveGranted
         let chosen = max(chosenUpTo, write.chosenUpTo ?? chosenUpTo)
         for row in write.entries {
             while last < row.slot { places.append(nil) }
@@ -64,6 +67,7 @@ struct DurableLedger: Hashable {
             membership: Membership(stage: .bootstrapped, genesis: scenario.genesis.members),
             configurations: [ChosenConfiguration(slot: .none, configuration: scenario.genesis)] + configurations,
             settings: [ChosenSettings(slot: Slot(1), settings: scenario.replicatedSettings)], rows: rows.filter { $0.slot > chosenUpTo },
-            compactedUpTo: .none, stamp: self[chosenUpTo]?.stamp ?? .zero)
+            compactedUpTo: .none, stamp: self[chosenUpTo]?.stamp ?? .zero,
+            mayHaveGranted: mayHaveGranted ?? (scenario.level < .v8 || scenario.settings.reads != .quorum))
     }
 }

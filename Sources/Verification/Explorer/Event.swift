@@ -20,6 +20,8 @@ enum Event: Hashable, Sendable {
     case handover
     /// The stream to the replica's leader closes, although that leader may still be running.
     case streamCloses
+    /// The replica's node changes to `reads: lease`.
+    case leasesBegin
     /// An operator asks the leader to change the membership to `Scenario.nextMembers`.
     case membersWanted
     /// A message arrives. The value is its index in `Vocabulary.messages`.

@@ -4,7 +4,7 @@ import DecreePaxos
 extension Scenario {
     package static let all: [Scenario] =
         [oneLeader, twoLeaders, preVote, refusals, slowLeader, slowDisks] + [restart, restartLeader, recovery, catchUp]
-        + [lease, leaseRestart, changingLeases, closedStream, quorumReads, newLeaderReads, handover] + [
+        + [lease, leaseRestart, firstGrant, changingLeases, closedStream, quorumReads, newLeaderReads, handover] + [
             nodeLease, nodeLeaseLapse, nodeLeaseRestart, nodeLeaseAgain,
         ]
         + [fewerMembers, newMembers, witness, floor] + withRounds + withMarks + withReadLeases
@@ -98,6 +98,13 @@ extension Scenario {
         summary: "n1 leads with n3, has a lease, and is read; n3, which granted it, crashes once; n2 has a ballot, and asks for promises",
         settings: .leased, timeOutsMax: [0, 1, 0], commandsMax: nobody, readsMax: [1, 0, 0],
         restartsMax: [0, 0, 1], restartsInAllMax: 1, disks: quick, times: 2...3, losesRefusals: true, opening: contested)
+
+    static let firstGrant = Scenario(
+        name: "first-grant",
+        summary: "n1 leads with n3, begins to use leases, and is read; n3 has a slow disk, and crashes once; n2 asks for promises",
+        settings: .leased.withoutLeases, timeOutsMax: [0, 1, 0], commandsMax: nobody, heartbeatsMax: [2, 0, 0], readsMax: [1, 0, 0],
+        restartsMax: [0, 0, 1], restartsInAllMax: 1, restartsAreKnown: true, disks: [.immediate, .immediate, .slow], level: .v8,
+        times: 2...2, losesRefusals: true, goals: [.newLeader], opening: contested + [.happens(.leasesBegin, at: 0)])
 
     /// n1 leads with n3. Its first lease has expired, and it now has a short one.
     private static let shortLease: [Opening] = exchange + [.pass(4), .happens(.heartbeat, at: 0), .settle([0, 2]), .budgetsRefill]

@@ -13,6 +13,7 @@ extension Event {
         case .ledgerRead: return "has read its ledger for a peer"
         case .readBegins(let required): return "is asked to read (slot \(required) was applied somewhere)"
         case .confirmationBegins: return "asks a quorum to confirm the read"
+        case .leasesBegin: return "begins to use leases"
         case .streamCloses: return "loses the stream to its leader"
         case .handover: return "shall give leadership away"
         case .membersWanted: return "is asked for the next members"

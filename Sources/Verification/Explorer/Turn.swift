@@ -46,6 +46,7 @@ struct Turn {
         case .handover:
             state.handovers += 1
             try step(.handoverWanted)
+        case .leasesBegin: try step(.readModeChanged(.lease))
         case .streamCloses: if let leader = state.group.leader { try step(.streamClosed(leader)) }
         case .membersWanted:
             state.changes += 1
@@ -239,7 +240,8 @@ extension Envelope {
                     HeartbeatReply(
                         ballot: message.ballot, sentAt: message.sentAt, acknowledgement: message.acknowledgement,
                         chosenUpTo: message.chosenUpTo,
-                        appliedUpTo: message.appliedUpTo, probe: keepsProbe ? message.probe : .zero, isQuiescent: message.isQuiescent)))
+                        appliedUpTo: message.appliedUpTo, probe: keepsProbe ? message.probe : .zero, isQuiescent: message.isQuiescent,
+                        withholdsGrant: message.withholdsGrant)))
         default: self
         }
     }

@@ -79,6 +79,8 @@ struct NodeStatus: Decodable {
         }
     }
 
+    let processID: Int32
+
     func shard(_ name: String) -> Shard? { shards.first { $0.name == name } }
 
     static func ask(_ address: SocketAddress, seconds: Double = 2) -> NodeStatus? {

@@ -74,7 +74,7 @@ package struct Replicas {
             INSERT INTO rows SELECT * FROM log;
             DROP VIEW replica; DROP VIEW log_entries; DROP VIEW log; DROP TABLE log_rows; DROP TABLE log_segments; DROP TABLE log_places;
             DROP VIEW guide; DROP VIEW log_writes; DROP VIEW log_payloads; DROP TABLE operations; DROP TABLE operation_lists; DROP TABLE nodes;
-            DROP TABLE starts; DROP TABLE peer_starts; DROP TABLE older_copy; DROP TABLE replicated_settings; ALTER TABLE migrations DROP COLUMN release;
+            DROP TABLE no_grants; DROP TABLE starts; DROP TABLE peer_starts; DROP TABLE older_copy; DROP TABLE replicated_settings; ALTER TABLE migrations DROP COLUMN release;
             ALTER TABLE rows RENAME TO log; CREATE VIEW replica AS SELECT 1; CREATE VIEW log_entries AS SELECT 1;
             DELETE FROM migrations WHERE number >= 3; PRAGMA user_version = 2;
             """)

@@ -9,6 +9,7 @@ import DecreeVirtualWorld
 struct Disk {
     var incarnation: Incarnation
     private(set) var promise = Ballot.zero
+    private var mayHaveGranted = true
     private(set) var rows: [UInt64: Entry] = [:]
     private(set) var lastRow = Slot.none
     private(set) var chosenUpTo = Slot.none
@@ -29,6 +30,7 @@ struct Disk {
         guard let write = inFlight else { return }
         inFlight = nil
         promise = write.promise ?? promise
+        mayHaveGranted = write.mayHaveGranted ?? mayHaveGranted
         for row in write.entries {
             rows[row.slot.rawValue] = row.entry
             lastRow = max(lastRow, row.slot)
@@ -63,7 +65,7 @@ struct Disk {
             identity: ReplicaIdentity(node: node, incarnation: incarnation, boot: boot), promise: promise, recordedChosenUpTo: chosenUpTo,
             appliedUpTo: table.appliedUpTo, membership: membership, configurations: configurations, settings: settings, rows: above,
             compactedUpTo: .none,
-            stamp: rows[chosenUpTo.rawValue]?.stamp ?? .zero)
+            stamp: rows[chosenUpTo.rawValue]?.stamp ?? .zero, mayHaveGranted: mayHaveGranted)
     }
 }
 

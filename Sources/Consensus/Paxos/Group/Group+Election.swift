@@ -7,7 +7,8 @@ extension Group {
     /// When this replica becomes a candidate, unless a leader contacts it first.
     var electionDueAt: Instant {
         guard mayLead else { return .distantFuture }
-        return electionTimer.campaignTime(notBefore: grantedLease.endsAt, timeoutFactor: timeoutFactor(), settings)
+        let earliest = max(grantedLease.endsAt, handshake.endsAt(with: peers))
+        return electionTimer.campaignTime(notBefore: earliest, timeoutFactor: timeoutFactor(), settings)
     }
 
     mutating func tickElection(_ now: Instant, mayCampaign: Bool, _ output: inout Output) {
@@ -41,7 +42,8 @@ extension Group {
         electionTimer.forgetLeader()
         let ballot = electionTimer.nextBallot(above: promised, of: identity.node)
         candidacy = Candidacy(
-            ballot: ballot, phase: .preVoting(granted: []), extraQuorumWait: electionTimer.extraQuorumWait, settings, at: now)
+            ballot: ballot, phase: .preVoting(granted: []), extraQuorumWait: electionTimer.extraQuorumWait,
+            retriesEarly: electionTimer.hasJustRestarted, settings, at: now)
         if isQuorum(with: []) { startPhaseOne(releasing: nil, now, &output) } else { requestVotes(now, &output) }
     }
 

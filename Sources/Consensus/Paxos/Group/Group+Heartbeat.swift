@@ -112,6 +112,8 @@ extension Group {
             return loseMembership(.olderCopy(.acknowledgement(message.lastAcknowledged.upTo), rememberedBy: leader), now, &output)
         }
         if message.lease > .zero { grantedLease.extend(for: message.ballot, until: now + settings.grantDuration(for: message.lease)) }
+        // The leader may use leases although this node's read mode has none. A longer request may only be meant to hold off elections.
+        if message.lease > .zero, message.lease <= settings.lease { recordGrants(now, &output) }
         learnChosenIndex(upTo: message.chosenUpTo, now)
         fetchMissingSlots(announcedChosenUpTo: message.chosenUpTo, from: leader, now, &output)
         // Acknowledge slots that came by snapshot or fetch too, since the leader may no longer have them in memory to resend.
@@ -127,7 +129,8 @@ extension Group {
             ballot: message.ballot, sentAt: message.sentAt, acknowledgement: durability.acknowledgement, chosenUpTo: chosenUpTo,
             appliedUpTo: appliedUpTo, probe: now, hasFreeSpace: hasFreeSpace, supportedLevel: settings.supportedLevel,
             connectedVoterCount: UInt8(clamping: connectedVoterCount),
-            isQuiescent: quiescence != nil, storedUpTo: storedUpTo, syncTime: reportedSyncTime(at: now))
+            isQuiescent: quiescence != nil, storedUpTo: storedUpTo, syncTime: reportedSyncTime(at: now),
+            withholdsGrant: grantRecord != .durable)
         send(.heartbeatReply(reply), to: leader, &output)
     }
 
@@ -139,7 +142,7 @@ extension Group {
         let boot = peers[memberID.node]?.boot ?? .unknown
         let ownReach = connectedVoterCount
         let confirmedBefore = quorumConfirmedAt
-        let lease = leadership?.leaseDurations.span(askedAt: message.sentAt) ?? .zero
+        let lease = message.withholdsGrant ? .zero : leadership?.leaseDurations.span(askedAt: message.sentAt) ?? .zero
         leadership?.followers[index].record(message, lease: lease, boot: boot, settings, at: now)
         if quorumConfirmedAt != confirmedBefore { leadership?.leaseDurations.recordRenewal(after: now - message.sentAt, at: now, settings) }
         // Limit a learner's lag to α slots, since it is promoted to voter only when it is that close to the leader.

@@ -71,7 +71,7 @@ extension Group {
     /// timed out. If `sender` has not answered, asks it again.
     private mutating func ensureHandshake(with sender: NodeID, _ now: Instant, _ output: inout Output) -> Bool {
         guard handshake.isRequired else { return true }
-        guard peers[sender]?.hasAnsweredHandshake == false else { return handshake.hasFinished(with: peers, at: now) }
+        guard peers[sender]?.hasAnsweredHandshake == false else { return now >= handshake.endsAt(with: peers) }
         sendIntroduction(to: sender, wantsAnswer: true, &output)
         return false
     }

@@ -17,7 +17,7 @@ extension Group {
 
     mutating func renewReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
         guard settings.reads == .everywhere, let follower = leadership?.followers[index], let last = leadership?.lastProposedSlot,
-            shouldHoldLease(follower), follower.isCurrent, mayMarkOrGrantReads
+            shouldHoldLease(follower), follower.isCurrent, mayMarkOrGrantReads, grantRecord == .durable
         else { return }
         switch leadership?.followers[index].readLeaseState.decideOnLease(
             acknowledged: follower.acknowledged, last: last, sentAt: reply.sentAt, settings, at: now)

@@ -7,7 +7,8 @@ extension Group {
     /// - Parameter isAcceptance: the entries are only accepted, not known to be chosen, so the chosen index may wait for a later write.
     mutating func write(
         promise: Ballot? = nil, entries: [SlottedEntry] = [], membership: Membership? = nil, configurations: [ChosenConfiguration] = [],
-        settings: [ChosenSettings] = [], peers: [StoredPeerRecord] = [], isAcceptance: Bool = false, _ now: Instant, _ output: inout Output
+        settings: [ChosenSettings] = [], peers: [StoredPeerRecord] = [], mayHaveGranted: Bool? = nil, isAcceptance: Bool = false,
+        _ now: Instant, _ output: inout Output
     ) {
         let written = durability.writtenChosenIndex
         let index = written < chosenUpTo && !(isAcceptance && chosenIndexMayLag(now)) ? chosenUpTo : nil
@@ -17,7 +18,7 @@ extension Group {
             number: durability.issueWrite(chosenUpTo: index, at: now), promise: promise, entries: entries, chosenUpTo: index,
             membership: membership, configurations: configurations,
             settings: index == nil ? settings : settings + chosen.settings.filter { $0.slot > written },
-            peers: peers)
+            peers: peers, mayHaveGranted: mayHaveGranted)
         if output.write == nil { output.write = write } else { output.write?.merge(write) }
     }
 
@@ -62,6 +63,7 @@ extension Group {
             case .accept: accepted = durable
             case .enterStage(let stage): handleDurableStage(stage, now, &output)
             case .storePeerBoot(let replica): handleDurablePeerBoot(replica, now, &output)
+            case .recordGrants: grantRecord = .durable
             case .storeFetchedEntries, .storeChosenRows: break
             }
         }

@@ -38,6 +38,7 @@ package struct Group: Hashable, Sendable {
     var leadership: Leadership?
     var quiescence: Quiescence?
     var grantedLease: LeaseGrant
+    var grantRecord: GrantRecord
     var tableFreshness = TableFreshness()
     var lastWitnessAnnouncementAt = Instant.zero
 
@@ -80,11 +81,15 @@ package struct Group: Hashable, Sendable {
         peers = KnownPeers(of: identity.node, nodes: members, remembering: state.peers)
         let earlierProcessesEndedBy = min(earlierProcessesEndedBy ?? now, now)
         let isPreferred = preferredLeader.map { $0 == state.identity.node }
+        // On a directory's first start there was no earlier process, so nothing has to be waited for.
+        let isRestart = identity.boot.count > 1
+        let longestGrantEndsAt = earlierProcessesEndedBy + (isRestart ? settings.grantDuration(for: settings.lease) : .zero)
         electionTimer = ElectionTimer(
-            earlierProcessesEndedBy: earlierProcessesEndedBy, isPreferred: isPreferred, random: random, settings, at: now)
-        grantedLease = LeaseGrant(boot: identity.boot, earlierProcessesEndedBy: earlierProcessesEndedBy, settings: settings)
-        // The handshake waits for silent peers until leases from before the restart have expired. Nothing can be promised earlier anyway.
-        handshake = Handshake(state: state, timesOutAt: grantedLease.endsAt)
+            earlierProcessesEndedBy: earlierProcessesEndedBy, isRestartWithoutGrants: isRestart && !state.mayHaveGranted,
+            isPreferred: isPreferred, random: random, settings, at: now)
+        grantedLease = LeaseGrant(startupGuardEndsAt: state.mayHaveGranted ? longestGrantEndsAt : earlierProcessesEndedBy)
+        grantRecord = state.mayHaveGranted ? .durable : .absent
+        handshake = Handshake(state: state, timesOutAt: longestGrantEndsAt)
         for open in chosen.activeConfigurations { peers.addPeers(open.configuration) }
         if appliedUpTo < chosenUpTo { catchUp.awaitSnapshot(atLeast: max(state.compactedUpTo, appliedUpTo.next), at: now) }
     }
@@ -180,6 +185,7 @@ package struct Group: Hashable, Sendable {
         tickFetch(now, &output)
         tickChosenIndex(now, &output)
         tickDiskProbe(now, &output)
+        tickGrantRecord(now, &output)
         tickHandshake(now, &output)
         tickMembershipCheck(now, &output)
         tickWitnessAnnouncement(now, &output)
@@ -190,6 +196,6 @@ package struct Group: Hashable, Sendable {
         guard isBootstrapped else { return nextIntroductionAt }
         let ofRole = quiescenceEndsAt ?? leadership?.deadline ?? min(candidacy?.deadline ?? electionDueAt, earlyPreVoteDueAt)
         let ofLog = min(catchUp.fetchDeadline, catchUp.snapshotDeadline(settings), chosenIndexWriteDueAt, diskProbeDueAt)
-        return min(min(ofRole, ofLog), min(handshakeDueAt, membershipCheckDueAt, witnessAnnouncementDueAt))
+        return min(min(ofRole, ofLog), min(handshakeDueAt, membershipCheckDueAt, witnessAnnouncementDueAt, grantRecordDueAt))
     }
 }

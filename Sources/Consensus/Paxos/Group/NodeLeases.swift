@@ -77,6 +77,8 @@ package struct NodeLeases: Hashable, Sendable {
         /// Whether this replica is the preferred leader, and has told its leader that it is starved of CPU. Once that is over, the group
         /// has to wake, so that the leader learns of it.
         let wakesWhenStarvationEnds: Bool
+        /// Whether the replica's `GrantRecord` is durable.
+        let mayGrant: Bool
         var grantedUntil = Instant.zero
         var echoedProbe: Instant?
     }
@@ -125,7 +127,8 @@ package struct NodeLeases: Hashable, Sendable {
             followedGroups[number] = FollowedGroup(
                 leader: leader, heartbeatID: heartbeatID, lastContactAt: group.electionTimer.lastContactAt,
                 readLease: group.acceptor.readLease,
-                wakesWhenStarvationEnds: group.preferredLeader == group.identity.node && group.settings.starvationFactor > 1)
+                wakesWhenStarvationEnds: group.preferredLeader == group.identity.node && group.settings.starvationFactor > 1,
+                mayGrant: group.grantRecord == .durable)
         }
     }
 
@@ -250,7 +253,7 @@ package struct NodeLeases: Hashable, Sendable {
         followedGroups.mutateValues { _, entry in
             guard entry.leader == leader, entry.heartbeatID.process == message.sentAt.process else { return }
             let usesLease = message.groups.contains(entry.heartbeatID.number)
-            guard usesLease || message.withoutLease?.groups.contains(entry.heartbeatID.number) == true else { return }
+            guard usesLease ? entry.mayGrant : message.withoutLease?.groups.contains(entry.heartbeatID.number) == true else { return }
             entry.lastContactAt = now
             if usesLease || isBackingOff { entry.grantedUntil = max(entry.grantedUntil, until) }
             let probe = usesLease ? probeWithLease : probeWithoutLease

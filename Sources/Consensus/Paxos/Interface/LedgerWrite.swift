@@ -14,10 +14,13 @@ package struct LedgerWrite: Hashable, Sendable {
     package private(set) var settings: [ChosenSettings]
     /// Records of peers to store. A later record for a node replaces an earlier one.
     package private(set) var peers: [StoredPeerRecord]
+    /// The new value of `LedgerState.mayHaveGranted`, if it changes.
+    package private(set) var mayHaveGranted: Bool?
 
     package init(
         number: UInt64, promise: Ballot? = nil, entries: [SlottedEntry] = [], chosenUpTo: Slot? = nil, membership: Membership? = nil,
-        configurations: [ChosenConfiguration] = [], settings: [ChosenSettings] = [], peers: [StoredPeerRecord] = []
+        configurations: [ChosenConfiguration] = [], settings: [ChosenSettings] = [], peers: [StoredPeerRecord] = [],
+        mayHaveGranted: Bool? = nil
     ) {
         self.number = number
         self.promise = promise
@@ -27,6 +30,7 @@ package struct LedgerWrite: Hashable, Sendable {
         self.configurations = configurations
         self.settings = settings
         self.peers = peers
+        self.mayHaveGranted = mayHaveGranted
     }
 
     /// Merges a later write into this one, so that both are committed together.
@@ -40,6 +44,7 @@ package struct LedgerWrite: Hashable, Sendable {
         configurations.append(contentsOf: later.configurations)
         settings.append(contentsOf: later.settings)
         peers.append(contentsOf: later.peers)
+        mayHaveGranted = later.mayHaveGranted ?? mayHaveGranted
     }
 }
 
@@ -96,6 +101,8 @@ package struct LedgerState: Hashable, Sendable {
     /// The process starts (boots) of this replica that peers may still remember, including the current one.
     package var starts: [Boot]
     package var peers: [StoredPeerRecord]
+    /// Whether a leader may still count on a lease that an earlier process of this replica has granted.
+    package var mayHaveGranted: Bool
 
     /// Combines a ledger's contents with the applied index of its table. The table may be ahead, because the ledger does not sync for its
     /// chosen index alone. Every applied slot is chosen.
@@ -107,7 +114,7 @@ package struct LedgerState: Hashable, Sendable {
         identity: ReplicaIdentity, promise: Ballot, recordedChosenUpTo: Slot, appliedUpTo: Slot, membership: Membership,
         configurations: [ChosenConfiguration], settings: [ChosenSettings] = [],
         rows: [SlottedEntry], compactedUpTo: Slot, stamp: Stamp = .zero, origin: BootstrapOrigin = .empty,
-        starts: [Boot] = [], peers: [StoredPeerRecord] = []
+        starts: [Boot] = [], peers: [StoredPeerRecord] = [], mayHaveGranted: Bool = true
     ) {
         let chosenUpTo = max(recordedChosenUpTo, appliedUpTo)
         self.identity = identity
@@ -124,6 +131,7 @@ package struct LedgerState: Hashable, Sendable {
         self.origin = origin
         self.starts = starts
         self.peers = peers
+        self.mayHaveGranted = mayHaveGranted
         for row in applied { adopt(row) }
     }
 

@@ -330,12 +330,14 @@ package struct HeartbeatReply: Hashable, Sendable {
     package let storedUpTo: Slot?
     /// How long the sender's ledger takes for a sync. Nil before version 5 of the wire protocol.
     package let syncTime: TimeSpan?
+    /// Whether the leader must not count this reply towards its lease, since the sender would not wait for that lease after a restart.
+    package let withholdsGrant: Bool
 
     package init(
         ballot: Ballot, sentAt: Instant, acknowledgement: Acknowledgement, chosenUpTo: Slot, appliedUpTo: Slot, probe: Instant,
         hasFreeSpace: Bool = true, supportedLevel: FeatureLevel = .v1, connectedVoterCount: UInt8 = 0, isQuiescent: Bool = false,
         storedUpTo: Slot? = nil,
-        syncTime: TimeSpan? = nil
+        syncTime: TimeSpan? = nil, withholdsGrant: Bool = false
     ) {
         self.ballot = ballot
         self.sentAt = sentAt
@@ -349,6 +351,7 @@ package struct HeartbeatReply: Hashable, Sendable {
         self.isQuiescent = isQuiescent
         self.storedUpTo = storedUpTo
         self.syncTime = syncTime
+        self.withholdsGrant = withholdsGrant
     }
 }
 

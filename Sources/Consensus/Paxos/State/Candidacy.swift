@@ -19,6 +19,8 @@ struct Candidacy: Hashable, Sendable {
     /// When the candidacy began, or when a message with part of a promise or with fetched entries last arrived.
     private(set) var lastProgressAt: Instant
     private var votesRequestedAt: Instant
+    /// How long to wait before the votes are requested again. It doubles up to `Settings.voteRetryInterval`.
+    private var retryInterval: TimeSpan
     /// How much longer than usual to wait for a distant quorum (see `ElectionTimer.extraQuorumWait`).
     private let extraQuorumWait: TimeSpan
     private let settings: Settings
@@ -38,7 +40,11 @@ struct Candidacy: Hashable, Sendable {
         var isComplete: Bool { receivedParts.count == Int(parts) }
     }
 
-    init(ballot: Ballot, phase: Phase, release: Handover? = nil, extraQuorumWait: TimeSpan, _ settings: Settings, at now: Instant) {
+    /// - Parameter retriesEarly: peers may ignore the first requests, since they start too and have yet to finish their handshakes.
+    init(
+        ballot: Ballot, phase: Phase, release: Handover? = nil, extraQuorumWait: TimeSpan, retriesEarly: Bool = false, _ settings: Settings,
+        at now: Instant
+    ) {
         self.ballot = ballot
         self.phase = phase
         releasedBallot = release?.ballot
@@ -49,6 +55,7 @@ struct Candidacy: Hashable, Sendable {
         lastHeardAt = now
         lastProgressAt = now
         votesRequestedAt = now
+        retryInterval = settings.voteRetryInterval / (retriesEarly ? 32 : 1)
     }
 
     var isPreVoting: Bool { if case .preVoting = phase { true } else { false } }
@@ -62,7 +69,7 @@ struct Candidacy: Hashable, Sendable {
             lastProgressAt + settings.transferTimeout)
     }
 
-    var deadline: Instant { min(endsAt, readLeasesEndAt, votesRequestedAt + settings.voteRetryInterval) }
+    var deadline: Instant { min(endsAt, readLeasesEndAt, votesRequestedAt + retryInterval) }
 
     /// Whether the candidate still waits for the promise of a follower that may hold a read lease. Promising ends that follower's lease.
     var awaitsLeaseHolders: Bool { leaseHolders.contains { node in !promises.contains { $0.memberID.node == node } } }
@@ -75,7 +82,10 @@ struct Candidacy: Hashable, Sendable {
         return true
     }
 
-    mutating func recordVoteRequest(at now: Instant) { votesRequestedAt = now }
+    mutating func recordVoteRequest(at now: Instant) {
+        votesRequestedAt = now
+        retryInterval = min(retryInterval * 2, settings.voteRetryInterval)
+    }
 
     mutating func recordPeerMessage(withProgress: Bool, at now: Instant) {
         lastHeardAt = now

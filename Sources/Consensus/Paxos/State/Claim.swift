@@ -7,8 +7,7 @@ enum ImmediateMessage {
     /// Needs no sync, since the ballot was synced in phase 1. The leader's own vote counts separately, once its write is durable.
     case accept(Accept)
     case heartbeat(Heartbeat)
-    /// Needs no sync, since it reports only what is durable already. The lease that it grants is not stored: instead, a restarted replica
-    /// waits until any such lease must have expired.
+    /// Needs no sync, since it reports only what is durable already. It grants a lease only while the `GrantRecord` is durable.
     case heartbeatReply(HeartbeatReply)
     /// Needs no sync, since read leases are not stored.
     case readGrant(ReadGrant)
@@ -47,6 +46,8 @@ enum Claim: Hashable, Sendable {
     case enterStage(Stage)
     /// This replica has stored the ID of a peer's current process (its boot), and so may address messages to that process.
     case storePeerBoot(ReplicaIdentity)
+    /// The ledger says that this replica may have granted a lease, so leaders may count on its grants.
+    case recordGrants
 
     func permitsSending(_ message: Message) -> Bool {
         switch (message, self) {

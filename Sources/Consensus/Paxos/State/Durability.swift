@@ -94,7 +94,7 @@ struct Durability: Hashable, Sendable {
             durableUpTo = max(durableUpTo, upTo)
             firstUnsyncedFetchedSlot =
                 pendingClaims.lazy.compactMap { if case .storeFetchedEntries(let first, _) = $0.claim { first } else { nil } }.first
-        case .accept, .prepare, .promise, .enterStage, .storePeerBoot: break
+        case .accept, .prepare, .promise, .enterStage, .storePeerBoot, .recordGrants: break
         }
     }
 

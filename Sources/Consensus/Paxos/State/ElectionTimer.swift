@@ -17,8 +17,10 @@ struct ElectionTimer: Hashable, Sendable {
     private(set) var extraQuorumWait: TimeSpan = .zero
     private var lastTimedOutCandidacy: TimedOutCandidacy?
     private var leaderStreamClosedAt: Instant?
-    /// Whether the next candidacy starts without a random delay. True for the preferred leader's first candidacy after a start.
+    /// Whether the next candidacy starts without a random delay. Only the first one after a start may.
     private var skipsJitter: Bool
+    /// True from a restart that need not wait for a lease, until a leader is heard from or an election has made progress.
+    private(set) var hasJustRestarted: Bool
     private var hasYieldedToCandidate = false
     /// A pre-vote that arrived shortly before this replica could grant it. It is answered again as soon as it can be granted.
     var earlyPreVote: PreVote?
@@ -30,14 +32,18 @@ struct ElectionTimer: Hashable, Sendable {
     }
 
     /// - Parameter isPreferred: nil if the group prefers no leader.
-    init(earlierProcessesEndedBy: Instant, isPreferred: Bool?, random: UInt64, _ settings: Settings, at now: Instant) {
-        // Count the election timeout from the previous process's end, so that a slow start does not delay an election further. If a leader
-        // is alive, it and its followers refuse the pre-vote anyway.
-        lastContactAt = max(earlierProcessesEndedBy, now - settings.electionTimeout)
+    init(
+        earlierProcessesEndedBy: Instant, isRestartWithoutGrants: Bool, isPreferred: Bool?, random: UInt64, _ settings: Settings,
+        at now: Instant
+    ) {
+        // The election timeout counts from the previous process's end, or has passed if no lease is in the way. If a leader is alive, it
+        // and its followers refuse the pre-vote anyway.
+        lastContactAt = max(isRestartWithoutGrants ? .zero : earlierProcessesEndedBy, now - settings.electionTimeout)
+        hasJustRestarted = isRestartWithoutGrants
         startupEndsAt = now + settings.heartbeatInterval * 2
         // If all nodes start together, the preferred leader campaigns first. That saves a handover.
         backsOffUntil = isPreferred == false ? startupEndsAt : .zero
-        skipsJitter = isPreferred == true
+        skipsJitter = isPreferred ?? isRestartWithoutGrants
         self.random = random
     }
 
@@ -57,7 +63,7 @@ struct ElectionTimer: Hashable, Sendable {
     /// When the leader counts as crashed because its stream closed. Nil if it has not closed, or if the leader was heard from more than
     /// `lateMessageWindow` later.
     private func crashNoticedAt(_ settings: Settings) -> Instant? {
-        leaderStreamClosedAt.flatMap { lastContactAt <= $0 + settings.lateMessageWindow ? $0 + settings.lateMessageWindow : nil }
+        leaderStreamClosedAt.flatMap { lastContactAt <= $0 + settings.lateMessageWindow ? $0 : nil }
     }
 
     mutating func recordClosedStream(to node: NodeID, at now: Instant) { if node == leader { leaderStreamClosedAt = now } }
@@ -76,6 +82,7 @@ struct ElectionTimer: Hashable, Sendable {
     mutating func reset(at now: Instant, leader: NodeID? = nil, ballot: Ballot = .zero) {
         if leader == nil || ballot != leaderBallot { leaderStreamClosedAt = nil }
         skipsJitter = false
+        hasJustRestarted = false
         hasYieldedToCandidate = false
         earlyPreVote = nil
         lastContactAt = now

@@ -7,7 +7,7 @@ struct Handshake: Hashable, Sendable {
     private let boot: Boot
     /// This replica's process starts (boots), as recorded in its ledger.
     private let recordedBoots: [Boot]
-    /// The handshake stops waiting for silent peers at this moment, when all leases of an earlier start have expired.
+    /// The handshake stops waiting for silent peers at this moment.
     private let timesOutAt: Instant
 
     init(state: LedgerState, timesOutAt: Instant) {
@@ -19,8 +19,8 @@ struct Handshake: Hashable, Sendable {
     /// Whether the handshake runs. The model checker turns it off by using boots without a random part.
     var isRequired: Bool { boot.hasRandomPart }
 
-    /// Whether every peer has said what it remembers of this replica, or the wait has timed out.
-    func hasFinished(with peers: KnownPeers, at now: Instant) -> Bool { now >= timesOutAt || peers.haveAllAnsweredHandshake }
+    /// When the handshake times out, or zero once every peer has said what it remembers of this replica.
+    func endsAt(with peers: KnownPeers) -> Instant { !isRequired || peers.haveAllAnsweredHandshake ? .zero : timesOutAt }
 
     func retryInterval(at now: Instant, _ settings: Settings) -> TimeSpan { settings.introductionInterval * (now < timesOutAt ? 1 : 10) }
 

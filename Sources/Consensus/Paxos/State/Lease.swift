@@ -3,15 +3,9 @@ struct LeaseGrant: Hashable, Sendable {
     /// This replica promises nothing before this moment. An earlier process may have granted a lease just before it ended.
     private let startupGuardEndsAt: Instant
     private var ballot = Ballot.zero
-    private var grantedUntil: Instant
+    private var grantedUntil = Instant.zero
 
-    /// - Parameter earlierProcessesEndedBy: no earlier process of this replica can have granted a lease after this time. On a directory's
-    ///   first start there was no such process, so nothing has to be waited for.
-    init(boot: Boot, earlierProcessesEndedBy: Instant, settings: Settings) {
-        startupGuardEndsAt =
-            boot.count > 1 ? earlierProcessesEndedBy + settings.grantDuration(for: settings.lease) : earlierProcessesEndedBy
-        grantedUntil = earlierProcessesEndedBy
-    }
+    init(startupGuardEndsAt: Instant) { self.startupGuardEndsAt = startupGuardEndsAt }
 
     mutating func extend(for ballot: Ballot, until end: Instant) {
         // A lease for a new ballot replaces the earlier lease: a quorum has elected the new leader, so that lease must be over.

@@ -52,6 +52,9 @@ package final class ElectionLimiter {
         return now >= peerStartupGraceEndsAt && lastElectionWonAt[preferred].map { now - $0 >= Self.campaignDelayAfterPeerWin } ?? true
     }
 
+    /// Whether a replica that clients are waiting for may become a candidate now. It waits for no peer, and has turns beyond the usual ones.
+    fileprivate var mayCampaignForClients: Bool { candidateCounter.replicaCount < 2 * concurrentCandidatesMax }
+
     /// Whether another newly created group may hold its first election. Each such group is busy for a while afterwards, and hundreds of
     /// them together would delay heartbeats and cause further elections. Candidates count towards the limit only while some new group has a
     /// leader here, since they may lack a majority and never win.
@@ -89,6 +92,8 @@ struct ElectionLimiterClient {
     }
 
     let limiter: ElectionLimiter
+    /// Whether commands have waited for this replica to open, and no leader has been known since.
+    var isAwaitedByClients = false
     /// When the group last had a leader, or this replica started.
     private var lastHadLeaderAt: Instant
     private var limiterRegistrations = LimiterRegistrations()
@@ -102,6 +107,7 @@ struct ElectionLimiterClient {
 
     func mayCampaign(_ status: GroupStatus, preferredPeer: NodeID?, at now: Instant) -> Bool {
         guard status.leads == nil else { return limiter.mayHandOverLeadership(at: now) }
+        if isAwaitedByClients { return limiter.mayCampaignForClients }
         return (status.chosenUpTo > .none || limiter.hasCapacityForNewGroup)
             && limiter.mayCampaign(preferredPeer: preferredPeer, leaderlessSince: lastHadLeaderAt, at: now)
     }
@@ -120,6 +126,7 @@ struct ElectionLimiterClient {
         }
         guard let leader = new.leader else { return }
         lastHadLeaderAt = clocks.now
+        isAwaitedByClients = false
         if leader != old.leader { limiter.recordElectionWinner(leader, at: lastHadLeaderAt) }
     }
 

@@ -31,6 +31,10 @@ package protocol DataOperation: Equatable, Sendable {
     /// Whether the outcome's size is independent of what the rows hold.
     var hasShortAnswer: Bool { get }
 
+    // The operation as a read or a write. Casts would search all conformances of the program for each type, which slows a node's start.
+    var asRead: (any ReadOperation)? { get }
+    var asWrite: AnyWrite? { get }
+
     // These are derived from `operands`. They are protocol requirements so that the compiler specializes them for each type.
     var routedKeys: CommandKeys { get }
     var byteCount: Int { get }
@@ -214,6 +218,8 @@ package struct KeyQuoter {
 extension DataOperation {
     package static var commands: [DataCommand] { [] }
     package var variants: [Self] { [self] }
+    package var asRead: (any ReadOperation)? { nil }
+    package var asWrite: AnyWrite? { nil }
     package var keyPatterns: [Bytes] { [] }
     package var needsProcedure: Bool { false }
     package var hasProcedureFallback: Bool { false }
@@ -227,6 +233,7 @@ extension DataOperation {
 }
 
 extension ReadOperation {
+    package var asRead: (any ReadOperation)? { self }
     package var scriptVariant: Self { self }
     package var hasShortAnswer: Bool { false }
     package var hasLinearCost: Bool { true }
@@ -236,6 +243,7 @@ extension ReadOperation {
 extension WriteOperation {
     /// Removing a collection's last element deletes its key, so the operation's own event is followed by `del`.
     package func events(forRemoved key: Key) -> [KeyEvent] { (code.isCollection ? events(for: key) : []) + [.del] }
+    package var asWrite: AnyWrite? { typeErased }
     package var asComputedWrite: (any ComputedWrite)? { nil }
     package var onlyRemoves: Bool { false }
     package var changedHashKey: Key? { nil }

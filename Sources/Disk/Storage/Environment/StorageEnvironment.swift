@@ -23,6 +23,7 @@ package struct StorageEnvironment: Sendable {
     package var snapshotRegistry = SnapshotRegistry()
     /// Receives the progress of the tables' integrity checks, and can abort them. If it is nil, each check runs to its end.
     package var onIntegrityCheckProgress: IntegrityCheckHandler?
+    package var onOpeningStep: @Sendable (OpeningStep) -> Void = { _ in }
 
     /// The size limit of SQLite's page cache while a table writes a batch of changes.
     var batchPageCacheBytesMax: Int { min(limits.batchPageCacheBytesMax, 2 * writeMemoryBudget.bytesPerReplica) }

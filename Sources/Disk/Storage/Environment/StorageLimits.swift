@@ -54,9 +54,10 @@ package struct StorageLimits: Hashable, Sendable {
     package var diskReserveBytes: UInt64 = 64 << 20
     var diskReserve: DiskReserve { DiskReserve(byteCount: diskReserveBytes) }
 
-    /// The number of scrub passes (background checks of all pages) without a write after which a table's file is closed. If it is set, an
-    /// idle ledger also truncates its write-ahead log. Nil turns both off.
+    /// The number of scrub passes (background checks of all pages) without a write after which a table's file is closed. Nil turns that off.
     package var scrubPassesBeforeIdleTableCloses: Int?
+    /// Whether idle ledgers and tables empty their write-ahead logs, which the next start would have to read and rewrite.
+    package var truncatesIdleWALs = false
     /// Whether a starting node closes each table's file right after opening it, to save memory. A table with a long write-ahead log stays
     /// open.
     package var closesTableFileAfterStartup = false
@@ -89,6 +90,7 @@ package struct StorageLimits: Hashable, Sendable {
     }
 
     package mutating func tune(forReplicaCount replicaCount: Int) {
+        truncatesIdleWALs = true
         if replicaCount > Self.alwaysOpenTablesMax {
             scrubPassesBeforeIdleTableCloses = 3
             closesTableFileAfterStartup = true

@@ -71,7 +71,8 @@ extension LedgerFile {
             membership: try membership(), configurations: group.configurations, settings: group.settings,
             rows: try readIntactEntries(from: acceptor.chosenUpTo.next, through: Slot(UInt64(Int64.max)), stopsAtGap: false),
             compactedUpTo: acceptor.compactedUpTo, stamp: try stampOrLowerBound(at: acceptor.chosenUpTo), origin: restoreOrigin,
-            starts: try BootHistoryTable.read(connection), peers: try PeerBootTable.read(connection))
+            starts: try BootHistoryTable.read(connection), peers: try PeerBootTable.read(connection),
+            mayHaveGranted: try NoGrantsTable.readMayHaveGranted(connection))
     }
 
     /// Returns the leader's timestamp in the entry at `slot`. If that entry can't be read, it returns that of the last compacted entry.

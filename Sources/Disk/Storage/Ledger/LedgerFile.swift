@@ -50,7 +50,7 @@ struct LedgerFile: ~Copyable {
     ) throws(StorageError) {
         try DatabaseTemplate.createIfMissing(.ledger, at: path, environment.fileSystem, vfs: environment.vfs)
         if case .new = start { environment.fileSystem.prepareWALIndex(of: path) }
-        let connection = try Database.open(path, .ledger, vfs: environment.vfs)
+        let connection = try Database.open(path, .ledger, vfs: environment.vfs, onStep: environment.onOpeningStep)
         let share = environment.writeMemoryBudget.bytesPerReplicaAllowingForSplits
         if share < DatabaseKind.ledger.pageCacheBytes { try connection.limitPageCache(byteCount: share) }
         let found = try LedgerHeader(connection)
@@ -142,6 +142,7 @@ struct LedgerFile: ~Copyable {
                 if let reporter = membership.reporter { try RollbackEvidenceTable.write(reporter, file.connection) }
             }
             for memory in write.peers { try PeerBootTable.write(memory, file.connection) }
+            if let granted = write.mayHaveGranted { try NoGrantsTable.write(mayHaveGranted: granted, file.connection) }
             let record = ConfigurationHistory(configurations: write.configurations, settings: write.settings)
             try record.write(file.connection)
             if write.membership != nil || record != ConfigurationHistory() {
@@ -211,10 +212,10 @@ struct LedgerFile: ~Copyable {
         self.segmentMap = nextMap
     }
 
-    /// Truncates the write-ahead log to speed up the next startup, which reads and rewrites all of it before SQLite reads it again. With
-    /// only a few frames it is left alone, since truncating would cost more than it saves.
+    /// Truncates the write-ahead log to speed up the next startup, which reads and rewrites all of it before SQLite reads it again.
     mutating func truncateWAL() throws(StorageError) {
-        guard connection.commitCount > commitCountAtWALTruncation, connection.walFrameCount >= 16, try Database.tryTruncateWAL(connection)
+        guard connection.commitCount > commitCountAtWALTruncation, connection.walFrameCount >= Database.walFramesWorthTruncating,
+            try Database.tryTruncateWAL(connection)
         else {
             return
         }

@@ -70,7 +70,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         self.executor = executor
         self.handlers = handlers
         fileSystem = environment.fileSystem
-        truncatesWALWhenIdle = environment.limits.scrubPassesBeforeIdleTableCloses != nil
+        truncatesWALWhenIdle = environment.limits.truncatesIdleWALs
         fileReplacementDetector = Mutex(FileReplacementDetector(path: file.path, environment.fileSystem))
         state = Mutex(State(freeSpaceMonitor: FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment)))
         let directory = FileSystem.parentDirectory(of: path)

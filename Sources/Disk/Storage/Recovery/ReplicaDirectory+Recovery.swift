@@ -10,6 +10,7 @@ extension ReplicaDirectory {
     /// Reads the replica's files, and decides how to open or repair them. If the replica can't start, this throws and leaves its files
     /// unchanged. It blocks the calling thread.
     package func planStartup(_ environment: StorageEnvironment) throws(StorageError) -> StartupPlan {
+        environment.onOpeningStep(.check)
         try environment.fileSystem.makeDirectory(path)
         FreeSpaceMonitor(nodeDirectory: nodeDirectory, environment).releaseReserveIfTooFullToOpen()
         do throws(StorageError) { return try planner(environment).decide() } catch {
@@ -116,6 +117,7 @@ extension ReplicaDirectory {
         _ verdict: StartupPlan, _ executors: Executors, _ handlers: StorageHandlers, nodeNames: [NodeID: String],
         _ environment: StorageEnvironment, hashEvery: UInt64, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
+        environment.onOpeningStep(.open)
         let files = TableFiles(path, environment.fileSystem)
         var ledger = try openLedger(verdict, handlers, nodeNames: nodeNames, environment, random: random)
         for line in try ViewsAndTriggers.restore(in: ledger.connection, .ledger) { handlers.onOperatorNotice(line) }

@@ -52,6 +52,7 @@ struct TableRecovery: Sendable {
         let chosenUpTo = ledger.acceptor.chosenUpTo
         while table.appliedTable.appliedUpTo < chosenUpTo {
             let applied = table.appliedTable.appliedUpTo
+            environment.onOpeningStep(.replay(after: applied, through: chosenUpTo))
             var entries = try nextEntriesToReplay(after: applied, in: ledger, isMemoryFull: table.appliedTable.isNextBatchFull)
             guard let last = entries.last else {
                 leastSlot = try snapshotSlotToBridgeLogGap(ledger, above: applied)
@@ -71,6 +72,7 @@ struct TableRecovery: Sendable {
                 try table.replayUntilBatchIsFull(entries[...])
             }
         }
+        environment.onOpeningStep(.open)
         return RecoveredTable(
             file: table.file, unflushedReplayChanges: table.appliedTable.stateAfterReplay, entriesForBackgroundReplay: postponed,
             peerSnapshotSlotMin: leastSlot)

@@ -4,7 +4,7 @@ import DecreeSQLite
 /// Copies the live rows of a damaged ledger into a new one, parsing the pages without SQLite (docs/internals/salvage.md). The copy is used
 /// only if it provably has the promise, the members and every entry that is not known to be chosen. It may lack chosen entries.
 struct LedgerSalvage {
-    /// The ledger's SQL tables that must be copied completely: all except the log and those that each startup rewrites.
+    /// The ledger's SQL tables that must be copied completely: all except the log, and those that a startup can do without.
     private static let metadataTableNames: [String] = [
         "identity", "acceptor", "genesis", "configurations", "replicated_settings", "log_places", "log_segments", "starts", "peer_starts",
         "older_copy",

@@ -9,13 +9,17 @@ enum Database {
     /// How long opening a database waits for another program's file lock.
     static let openBusyTimeoutMilliseconds = 10_000
 
+    /// To truncate a shorter write-ahead log would cost more than it saves the next start.
+    static let walFramesWorthTruncating: Int = 16
+
     /// Opens, checks and upgrades the database, and returns a read-write connection with the long `openBusyTimeoutMilliseconds`. A caller
     /// that then serves requests should lower the timeout to `busyTimeoutMilliseconds`.
-    static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) -> Connection
-    {
+    static func open(
+        _ path: String, _ kind: DatabaseKind, vfs: String?, checksums: PageChecksums? = nil, onStep: (OpeningStep) -> Void = { _ in }
+    ) throws(StorageError) -> Connection {
         let connection = try connect(path, .readWrite, busyTimeout: Int32(openBusyTimeoutMilliseconds), vfs: vfs, checksums: checksums)
         connection.excludeOtherCheckpoints()
-        _ = try Schema.checkCompatibility(connection, kind, suspectsDamage: kind == .ledger)
+        let version = try Schema.checkCompatibility(connection, kind, suspectsDamage: kind == .ledger)
         if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
         // In WAL mode, readers and the writer never wait for each other. The mode is stored in the file.
         let mode = try connection.text("PRAGMA journal_mode = WAL")
@@ -23,7 +27,9 @@ enum Database {
         // Keep the `-wal` and `-shm` after closing: SQLite needs them to read, and a user with read-only access can't create them.
         try connection.keepWALFiles()
         guard mode == "wal" else { throw StorageError(.inputOutput, "\(path): this file system can't hold a write-ahead log") }
+        if 1..<kind.migrations.count ~= version { onStep(.migrate(path: path, fromVersion: version, toVersion: kind.migrations.count)) }
         try Schema.upgrade(connection, kind)
+        onStep(.open)
         // Drop any indexes and `ANALYZE` statistics that a person has added. If there were any, open the file again, since this connection
         // has cached the statistics.
         if try ManualSchemaAdditions.dropIfAny(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }

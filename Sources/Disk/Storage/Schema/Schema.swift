@@ -90,7 +90,7 @@ enum Schema {
     /// Adds any missing write commands to the SQL table `operations`, from which the ledger's views get the names of logged commands. This
     /// saves writing a migration for each new command.
     private static func insertWriteCommandNames(_ connection: borrowing Connection) throws(StorageError) {
-        for operation in Catalog.variants where operation is any WriteOperation {
+        for operation in Catalog.variants where operation.asWrite != nil {
             let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
             let number = Int64(operation.code.number) + (operation.code.isCollection ? 256 : 0)
             try insert.run(with: number, operation.name, "\(operation.code.sqlViewLayout)")

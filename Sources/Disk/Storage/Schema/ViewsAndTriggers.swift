@@ -1,8 +1,9 @@
-import DecreeSQLite
+import DecreeHashing
+package import DecreeSQLite
 
 /// Restores a file's views and triggers after a person or the disk has changed them. They hold no data, so they can be recreated from the
 /// migrations. Views that a person has added stay, unless this system's SQLite can't parse them.
-enum ViewsAndTriggers {
+package enum ViewsAndTriggers {
     struct Definition: Hashable, Sendable {
         let type: String
         let name: String
@@ -16,8 +17,18 @@ enum ViewsAndTriggers {
         }
     }
 
+    /// The `checksum` of a new ledger and of a new table. A file that has one needs no comparison with the template, for which all
+    /// migrations would have to run. After a new migration, a test names the new number.
+    package static let intactChecksums: [UInt64] = [0x0CA3_6FBE_8858_739D, 0x105C_57F1_D701_1422]
+
+    /// A checksum of the file's views and triggers that ignores their order.
+    package static func checksum(in connection: borrowing Connection) throws(StorageError) -> UInt64 {
+        try Definition.all(in: connection).reduce(0) { $0 &+ Checksum.of([UInt8]("\($1.type) \($1.name) \($1.table) \($1.sql)".utf8)) }
+    }
+
     /// Restores the views and triggers, and returns notices for the operator. Changes nothing if a lock or a full disk blocks the write.
     static func restore(in connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) -> [String] {
+        guard try !intactChecksums.contains(checksum(in: connection)) else { return [] }
         let found = try Definition.all(in: connection)
         let isCurrent = try connection.integer("PRAGMA user_version") == Int64(kind.migrations.count)
         let own = isCurrent ? try DatabaseTemplate.viewsAndTriggers(kind) : []

@@ -57,6 +57,7 @@ package enum PortCheck {
 
     /// Returns 0 on success, or else `errno`.
     private static func errorCode(ofBinding address: SocketAddress, _ networkProtocol: NetworkProtocol) -> Int32 {
+        if networkProtocol == .tcp, InheritedSockets.descriptor(for: address) != nil { return 0 }
         let type = networkProtocol == .tcp ? SOCK_STREAM : SOCK_DGRAM
         let family: Int32 = if case .v6 = address { AF_INET6 } else { AF_INET }
         let socket = socket(family, Int32(type.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)

@@ -1,6 +1,7 @@
 package import DecreeClusterFile
 import DecreeGateway
 import DecreeSharding
+import DecreeSockets
 
 /// `decree check`: whether a cluster file is valid, and whether a node would start with it on this machine. It uses the node's own code,
 /// and changes nothing.
@@ -55,6 +56,9 @@ package struct StartCheck {
 
     /// Throws if the node could not listen. Call this before migrating any file, since the previous release refuses migrated files.
     static func requireFreePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
+        // The peer port is never inherited. Peers would keep connecting to a node that is down.
+        let inheritable = [node.client, node.sentinel, node.http].compactMap { $0.map(node.listenAddress) }
+        do { try InheritedSockets.requireEachIsUsed(by: inheritable, or: node.socket?.path) } catch { throw .configuration("\(error)") }
         guard PortCheck.problem(of: node, cluster.settings) != nil else { return }
         // A port is in use. Prefer an error about the directory, such as that this node is already running. Check the ports again, since
         // that running process may have exited meanwhile.

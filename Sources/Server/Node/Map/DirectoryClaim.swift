@@ -75,7 +75,7 @@ struct DirectoryClaim: Sendable {
         let own = try Self.readOrCreateID(in: directory)
         let recorded = try await table.directory(of: node.id)
         if recorded == own { return true }
-        guard let status = try? await runtime.report().get().status else { return false }
+        guard let status = try? await runtime.report().get().status, status.start?.unopenedCount == 0 else { return false }
         let waiting = shardsThatMayStartEmpty(in: status, of: await currentCluster())
         if predatesDirectoryID || waiting.isEmpty {
             try await table.setDirectory(own, of: node.id)

@@ -120,6 +120,7 @@ actor MapFollower {
             // Move the ports first, so that the node stores only a configuration that it can start with. Write the files before adding any
             // replica, so that a restart knows the replica's shard.
             try await runtime.rebindPorts(from: former, to: next.node)
+            try CheckedRanges(in: next.directory).forget(beforeChangeFrom: configuration.cluster, to: next.cluster)
             if let map { try storeMapCopy(MapCopy(map: map, file: next.file.rows)) }
             if let edit {
                 if edit.text != next.file.text { try edit.store(at: next.path) }

@@ -127,6 +127,8 @@ actor NodeUsers {
         if stored == nil, !isLocal, changes.version > 0 {
             guard case .success = await table.replace(row: MapTable.usersKey, nil, with: JSONText.of(changes)) else { return false }
         }
+        // Save even an empty copy, which spares each start reading the map's replica.
+        if stored == nil, !isLocal, changes.version == 0, lacksLocalCopy { saveCopy(JSONText.of(changes)) }
         // Record this node's user lines in the ACL changes, which are based on those lines. If the write fails, the next poll retries.
         if let stored, let running = await liveNodesIfMajority(), Self.decodeChanges(stored) == changes,
             let next = changes.recordingFileDefinitions(from: files, at: protection.node, of: running).map(JSONText.of),
@@ -231,16 +233,21 @@ actor NodeUsers {
     /// Applies the ACL changes from the map, and saves a local copy. Does nothing if the node's copy is already up to date.
     private func applyStoredChanges(_ stored: String) async {
         guard let next = Self.decodeChanges(stored), next.version > changes.version || lacksLocalCopy else { return }
-        lacksLocalCopy = false
         changes = next
         log.notice("the users have been changed by an ACL command")
+        saveCopy(stored)
+        await pushUsersToGateway()
+    }
+
+    /// Saves `json`, the text of the current `changes`, for the next start.
+    private func saveCopy(_ json: String) {
+        lacksLocalCopy = false
         do throws(ExitFailure) {
             let file = try OutputFile(path, mode: 0o600)
-            try file.write(Array(ChecksummedJSON.addingChecksum(to: stored).utf8))
+            try file.write(Array(ChecksummedJSON.addingChecksum(to: json).utf8))
             try file.finish()
-            try versionFile.record(next.version)
+            if changes.version > 0 { try versionFile.record(changes.version) }
         } catch { log.error("after a restart this node would use outdated users until it reads the map: \(error)") }
-        await pushUsersToGateway()
     }
 
     private static func decodeChanges(_ text: String) -> ACLUserChanges? {

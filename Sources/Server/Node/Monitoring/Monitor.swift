@@ -140,6 +140,10 @@ final class Monitor {
     private func checkReadinessCached(_ report: NodeReport) -> EventLoopFuture<Blockers> {
         guard !isStopped else { return eventLoop.makeFailedFuture(ChannelError.eof) }
         if let cachedReadinessCheck, eventLoop.now < cachedReadinessCheck.sharedUntil { return cachedReadinessCheck.future }
+        // Test reads would make all replicas equally urgent, and so delay those that clients wait for.
+        if let start = report.status.start, start.unopenedCount > 0 {
+            return eventLoop.makeSucceededFuture(Blockers(readinessBlockers: [start.text], inServiceBlockers: [start.text]))
+        }
         let suspectShardReasons = Readiness.suspectShardReasons(report.status, settings: cluster.settings)
         let future: EventLoopFuture<Blockers> = runtime.checkReadiness(suspectShardReasons: suspectShardReasons).hop(to: eventLoop)
             .assumeIsolated()

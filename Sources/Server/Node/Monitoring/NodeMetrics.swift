@@ -46,6 +46,9 @@ struct NodeMetrics {
         metrics.counter(
             "decree_table_failures_total", "Times that a damaged table or ledger was made again while the node ran.",
             Double(status.tableFailures ?? 0))
+        metrics.gauge(
+            "decree_start_phase_seconds", "How long each phase of the node's start has taken.",
+            (status.start?.phases ?? []).map { .init($0.seconds, ("phase", $0.name)) })
         if let age = status.backupAgeSeconds {
             metrics.gauge(
                 "decree_backup_age_seconds", "How old the writes may be that the newest backup lacks; missing before the first one.",

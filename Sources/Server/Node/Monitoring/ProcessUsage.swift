@@ -2,6 +2,7 @@
 import CDispatch
 import CoreFoundation
 import Foundation
+import DecreePaxos
 
 /// This process's resource usage, from /proc.
 struct ProcessUsage: Hashable, Sendable {
@@ -15,11 +16,9 @@ struct ProcessUsage: Hashable, Sendable {
 
     /// Reads the current usage. Returns nil if /proc can't be read.
     static func read() -> ProcessUsage? {
-        guard let statistics = readFile("/proc/self/stat"), let system = readFile("/proc/stat") else { return nil }
-        // The program's name, in parentheses, may contain spaces. The first field after it is field 3 of proc(5).
-        let fields = (statistics.split(separator: ")").last ?? "").split(separator: " ").map { Double($0) ?? 0 }
+        guard let fields = statusFields, let system = readFile("/proc/stat") else { return nil }
         let bootLine = system.split(separator: "\n").first { $0.hasPrefix("btime ") }
-        guard fields.count > 21, let bootSeconds = bootLine.flatMap({ Double($0.dropFirst(6)) }) else { return nil }
+        guard let bootSeconds = bootLine.flatMap({ Double($0.dropFirst(6)) }) else { return nil }
         func field(_ number: Int) -> Double { fields[number - 3] }
         let ticks = Double(sysconf(Int32(_SC_CLK_TCK)))
         var limits = rlimit()
@@ -29,6 +28,17 @@ struct ProcessUsage: Hashable, Sendable {
             residentBytes: field(24) * Double(sysconf(Int32(_SC_PAGESIZE))), startTimeSeconds: bootSeconds + field(22) / ticks,
             openFiles: (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count) ?? 0,
             openFilesMax: Double(limits.rlim_cur))
+    }
+
+    /// When the process began, on `BootClock`. The kernel rounds that down to 10 ms. Nil if /proc can't be read.
+    static var startedAt: Instant? {
+        statusFields.map { min(Instant(nanoseconds: Int64($0[22 - 3] * 1e9) / Int64(sysconf(Int32(_SC_CLK_TCK)))), BootClock.now) }
+    }
+
+    /// The fields of /proc/self/stat from field 3 of proc(5) on. They follow the program's name, which may contain spaces.
+    private static var statusFields: [Double]? {
+        let fields = readFile("/proc/self/stat")?.split(separator: ")").last?.split(separator: " ").map { Double($0) ?? 0 }
+        return fields.flatMap { $0.count > 21 ? $0 : nil }
     }
 
     /// The process's fields for `INFO`, under Redis's names.

@@ -149,6 +149,7 @@ final class StatusSource: NodeStatusProvider {
             document.shards[index].isCheckingTable = true
             document.shards[index].checkProgress = context.storage.closedReplicas.progress(of: ordinal)
         }
+        document.start = context.start.status
         document.tableFailures = context.storage.rebuildCount
         document.backupAgeSeconds = context.sharedInfo.backupAge.map { Int64($0.milliseconds / 1000) }
         document.certificate = context.encryption.map { StatusDocument.Certificate($0.expiry) }

@@ -39,6 +39,10 @@ final class ClosedReplicas: Sendable {
 
     func add(_ ordinal: Int, table path: String?) { replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: path) } }
 
+    func addUnopened(_ ordinal: Int) {
+        replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: nil, progress: "it has yet to be opened after the start") }
+    }
+
     func recordStop(of ordinal: Int, because reason: String) {
         replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: nil, stopReason: reason) }
     }

@@ -15,6 +15,7 @@ package final class GroupTable {
     var shardAccesses: [ShardAccess?] = []
     /// The groups whose replicas are closed for a table check or rebuild. Some may already be in this state at startup.
     var reopeningOrdinals: Set<Int> = []
+    var onMessageForClosedReplica: (_ ordinal: Int) -> Void = { _ in }
     /// The peers with TCP connections. The transport reports only changes, so this is kept for replicas that are added later.
     package var connectedPeers: [NodeID]?
     /// Whether `ShardHost.clusterMapBecameKnown` was called. This is kept for servers that start later.
@@ -48,7 +49,8 @@ package final class GroupTable {
     package func dispatch(_ envelope: Envelope, _ ordinal: Int, toServer: () -> Void) {
         guard servers[ordinal] == nil else { return toServer() }
         // Stay silent for a removed or reopening group. If all other nodes answered "no replica", a peer would bootstrap a new group.
-        if !groups.isRemoved(ordinal), !reopeningOrdinals.contains(ordinal) { shardAccesses[ordinal]?.received(envelope) }
+        if reopeningOrdinals.contains(ordinal) { return onMessageForClosedReplica(ordinal) }
+        if !groups.isRemoved(ordinal) { shardAccesses[ordinal]?.received(envelope) }
     }
 
     /// Calls `toServer` if the group has a replica here, and otherwise passes the message to its `ShardAccess`.

@@ -26,6 +26,8 @@ package protocol ShardHostPort: AnyObject {
     func closeReplica(_ ordinal: Int, of groups: NodeGroups, because cause: ReplicaReopenCause, completion: @escaping () -> Void)
     /// Reopens a closed replica's files. A failure that `ReopeningResult` does not cover ends the process, as it would at startup.
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (ReopeningResult) -> Void)
+    /// Moves a replica that has yet to open ahead of others.
+    func expediteOpening(_ ordinal: Int, for demand: OpeningOrder.Demand)
     func canQuarantine(_ shard: ShardDescription) -> Bool
     /// Stops the timers of a closed server. Deletes its files, or quarantines them if `keepsFiles` is set.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)

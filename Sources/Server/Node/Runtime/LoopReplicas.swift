@@ -153,6 +153,8 @@ extension LoopReplicas: ShardHostPort {
         context.storage.reopenReplica(ofShard: ordinal, of: groups, completion: bindToLoop(completion))
     }
 
+    func expediteOpening(_ ordinal: Int, for demand: OpeningOrder.Demand) { context.storage.expediteOpening(ofShard: ordinal, for: demand) }
+
     /// Releases a server's timers and shared reads. Returns the callback for storage to call once the files are closed.
     private func releaseServer<Value: Sendable>(_ ordinal: Int, _ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
         serverTimings.removeValue(forKey: ordinal)?.stop()

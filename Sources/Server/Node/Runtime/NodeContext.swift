@@ -10,6 +10,7 @@ struct NodeContext: Sendable {
     let groups: NodeGroups
     let node: NodeDescription
     let storage: NodeStorage
+    let start: StartReport
     /// The queues of storage completions, one for each loop.
     let mailboxes: [StorageMailbox]
     let disk: DiskUsage

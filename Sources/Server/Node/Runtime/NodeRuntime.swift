@@ -20,6 +20,7 @@ final class NodeRuntime {
     private let mailbox: StorageMailbox
     private let shards: NodeShards
     private let replicas: LoopReplicas
+    private let startWatch: StartWatch
     let host: ShardHost
     /// The peer and client listeners. Nil on all loops but the first.
     private let listeners: (peers: PeerTransport, clients: GatewayServer)?
@@ -49,6 +50,7 @@ final class NodeRuntime {
         replicas = LoopReplicas(context, shards: shards)
         host = replicas.makeHost()
         statusSource = StatusSource(context, shards: shards)
+        startWatch = StartWatch(context, shards: shards)
         let router = Router(
             cluster: cluster, shards: host.executors, nodeStatusProvider: statusSource, random: { UInt64.random(in: .min ... .max) },
             clock: RouterClock(
@@ -107,6 +109,7 @@ final class NodeRuntime {
             eventLoop.execute { this.value.shards.deliverStorageCompletions() }
         }
         roleStatusNotifier?.scheduleNotification()
+        startWatch.poll()
         guard let listeners else { return loop.openPipe() }
         // Another loop may have posted the cluster's identity, which the transport needs for its first message.
         loop.runPostedWork()
@@ -185,6 +188,7 @@ final class NodeRuntime {
     /// Stops this loop's part of the node. Once all loops have stopped, the node no longer receives, sends or decides anything.
     func stop() -> EventLoopFuture<Void> {
         isStopped = true
+        startWatch.stop()
         sentinelUpdater?.stop()
         gateway.pubSub?.setPeers(nodes: [])
         mailbox.stopNotifying()

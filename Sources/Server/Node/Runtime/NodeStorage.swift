@@ -42,6 +42,7 @@ final class NodeStorage: Sendable {
         let keyExpiryStatistics = KeyExpiryStatistics()
         let snapshotRegistry = SnapshotRegistry()
         let closedReplicas = ClosedReplicas()
+        let start: StartReport
         let log: Logger
 
         var folders: ReplicaFolders { ReplicaFolders(in: directory) }
@@ -54,7 +55,7 @@ final class NodeStorage: Sendable {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
                 return try replicaDirectory(of: shard, in: groups.cluster).planStartup(
-                    environment(groups.cluster, progressHandler: startupCheckHandler(of: ordinal, groups)))
+                    environment(of: ordinal, groups, progressHandler: startupCheckHandler(of: ordinal, groups)))
             } catch {
                 guard !shard.isMap, error.kind == .interrupted || error.kind == .full else { throw error }
                 if error.kind == .full { closedReplicas.add(ordinal, table: nil) }
@@ -116,7 +117,8 @@ final class NodeStorage: Sendable {
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader,
                 handlers: makeStorageHandlers(ordinal, shard, mailboxes[groups.loopIndexes[ordinal]]),
                 nodeNames: Dictionary(uniqueKeysWithValues: cluster.nodes.map { ($0.id, $0.name) }), verdict: verdict,
-                environment: environment(cluster, progressHandler: progressHandler), random: { UInt64.random(in: .min ... .max) })
+                environment: environment(of: ordinal, groups, progressHandler: progressHandler),
+                random: { UInt64.random(in: .min ... .max) })
             return Replica(shard: shard, files: files, queues: queues)
         }
 
@@ -130,9 +132,10 @@ final class NodeStorage: Sendable {
             return replica
         }
 
-        private func environment(_ cluster: ClusterDescription, progressHandler: StorageEnvironment.IntegrityCheckHandler?)
+        private func environment(of ordinal: Int, _ groups: NodeGroups, progressHandler: StorageEnvironment.IntegrityCheckHandler?)
             -> StorageEnvironment
         {
+            let (cluster, name) = (groups.cluster, groups.all[ordinal].name)
             var limits = StorageLimits()
             limits.logBytesMax = cluster.settings.logBytesMax
             limits.snapshotsKeptMax = cluster.settings.snapshotsMax
@@ -148,6 +151,7 @@ final class NodeStorage: Sendable {
             environment.keyExpiryStatistics = keyExpiryStatistics
             environment.snapshotRegistry = snapshotRegistry
             environment.onIntegrityCheckProgress = progressHandler
+            environment.onOpeningStep = { [start] in start.record($0, of: name, replica: ordinal) }
             return environment
         }
 
@@ -175,6 +179,8 @@ final class NodeStorage: Sendable {
     let directoryLockedAt: Instant
     private let threads: StorageThreads
     private let replicas: Mutex<[Int: Replica]>
+    /// Nil if the start has opened all replicas itself.
+    private let deferredOpenings: DeferredOpenings?
     private let rebuildCounter = Atomic(0)
     /// Serializes the addition and removal of replicas.
     private let replicaChangeQueue = DispatchQueue(label: "decree.replicas")
@@ -183,7 +189,9 @@ final class NodeStorage: Sendable {
     var keyExpiryStatistics: KeyExpiryStatistics { opener.keyExpiryStatistics }
     var writeBudget: WriteMemoryBudget { opener.writeBudget }
 
-    init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
+    init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], start: StartReport, log: Logger)
+        throws(ExitFailure)
+    {
         self.directory = directory
         let memory = MemoryLimit.ofProcess
         NonblockingReads.setPrefetchBudget(byteCount: memory.usableBytes)
@@ -197,8 +205,10 @@ final class NodeStorage: Sendable {
             try StorageEnvironment.onRealFileSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
             opener = ReplicaOpener(
-                directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, log: log)
-            replicas = Mutex(try Self.openAll(groups, opener, threads))
+                directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, start: start, log: log)
+            let (opened, deferred) = try Self.openAll(groups, opener, threads)
+            replicas = Mutex(opened)
+            deferredOpenings = deferred
         } catch {
             throw ExitFailure(error)
         }
@@ -207,12 +217,13 @@ final class NodeStorage: Sendable {
     /// Opens in parallel the replicas that the cluster file assigns to the node, and those that are already on disk. Creates new replicas
     /// only after the cluster file has passed the range check. Otherwise a refused file would leave directories behind, and the node could
     /// not start with the previous cluster file either (`checkDirectoryMatchesCluster`).
-    private static func openAll(_ groups: NodeGroups, _ opener: ReplicaOpener, _ threads: StorageThreads) throws(StorageError) -> [Int:
-        Replica]
+    ///
+    /// If a former start has made these checks with the same shards, a node with many replicas defers opening most of them.
+    private static func openAll(_ groups: NodeGroups, _ opener: ReplicaOpener, _ threads: StorageThreads) throws(StorageError)
+        -> (opened: [Int: Replica], deferred: DeferredOpenings?)
     {
         let directory = opener.directory
         let node = opener.node
-        let log = opener.log
         var replicas: [Int: Replica] = [:]
         var damages: [(ordinal: Int, error: StorageError)] = []
         func openEach(_ ordinals: [Int], _ verdicts: [Int: StartupPlan] = [:]) throws(StorageError) {
@@ -229,11 +240,19 @@ final class NodeStorage: Sendable {
             }
         }
         let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
+        opener.start.timeline.beginOpening(ordinals, at: BootClock.now)
         do throws(StorageError) {
             try recordLostReplicas(of: groups.cluster, opener)
             let shardCount = ordinals.count { !groups.all[$0].isMap }
             let stored = ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") }
-            let (verdicts, refusals) = try inspectAllReplicas(stored, shardCount: shardCount, groups, opener, threads)
+            let checkedRanges = shardCount > DeferredOpenings.replicasOpenedAtStartMax ? CheckedRanges(in: directory) : nil
+            let defers = stored == ordinals && checkedRanges?.covers(groups.cluster) == true
+            // The transport needs the map's and the cluster's identity for its first message.
+            let identifying = [ClusterDescription.mapID, groups.cluster.history.shardIdentifyingCluster]
+            let deferred = defers ? ordinals.filter { !identifying.contains(groups.all[$0].id) } : []
+            for ordinal in deferred { opener.closedReplicas.addUnopened(ordinal) }
+            let inspected = Set(stored).subtracting(deferred).sorted()
+            let (verdicts, refusals) = try inspectAllReplicas(inspected, shardCount: shardCount, groups, opener, threads)
             for (ordinal, error) in refusals where !opener.tryQuarantine(groups.all[ordinal], of: groups.cluster, after: error) {
                 guard !groups.all[ordinal].isMap else { throw error }
                 damages.append((ordinal, error))
@@ -241,35 +260,52 @@ final class NodeStorage: Sendable {
             try openEach(verdicts.keys.sorted(), verdicts)
             if let first = damages.first, damages.count == shardCount { throw first.error }
             for (ordinal, error) in damages { opener.keepClosed(ordinal, groups.all[ordinal], after: error) }
-            let postponed = opener.closedReplicas.ordinals
-            do throws(StorageError) {
-                var stored: [ShardID: StoredKeyLookup?] = [:]
-                for ordinal in ordinals where replicas[ordinal]?.files.ledgerState.identity.incarnation.isWitness != true {
-                    let path = "\(directory)/\(groups.all[ordinal].folder)"
-                    var keys = replicas[ordinal].map { StoredKeyLookup(replica: path, keyTransfers: $0.files.keyTransfers) }
-                    do throws(StorageError) {
-                        if postponed.contains(ordinal) { keys = try StoredKeyLookup(StoredReplica(directory: path)) }
-                    } catch {
-                        // Skip a damaged replica, and still check the ranges of the other shards.
-                        guard error.kind == .damaged else { throw error }
-                        continue
-                    }
-                    stored.updateValue(keys, forKey: groups.all[ordinal].id)
-                }
-                for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
-            } catch {
-                // Only warn about damage. The damaged table is rebuilt later, when its running replica hits the damage.
-                guard error.kind == .damaged else { throw error }
-                log.warning("the shards' ranges can't be checked: \(error)")
-            }
+            let postponed = Set(opener.closedReplicas.ordinals)
+            let isChecked = defers ? false : try checkRanges(of: ordinals, groups, opened: replicas, opener)
             try openEach(ordinals.filter { replicas[$0] == nil && !postponed.contains($0) })
             if let failed = damages.first(where: { !postponed.contains($0.ordinal) }) { throw failed.error }
             recordMembership(replicas.values.filter(\.hasBeenMember).map(\.shard), opener)
-            return replicas
+            // Without the record, the next start only takes longer.
+            if isChecked { try? checkedRanges?.record(groups.cluster) }
+            for ordinal in replicas.keys { opener.start.enter(.opening, replica: ordinal) }
+            let openings = try defers ? DeferredOpenings(of: deferred, threads) : nil
+            for _ in deferred { opener.start.recordDeferredOpening() }
+            return (replicas, openings)
         } catch {
             for replica in replicas.values { replica.close() }
             threads.stop()
             throw error
+        }
+    }
+
+    /// Runs the `RangeCheck`. Returns false if it has warned, or damage has kept it from seeing a replica.
+    private static func checkRanges(of ordinals: [Int], _ groups: NodeGroups, opened: [Int: Replica], _ opener: ReplicaOpener)
+        throws(StorageError) -> Bool
+    {
+        let postponed = opener.closedReplicas.ordinals
+        let withKeys = ordinals.filter { opened[$0]?.files.ledgerState.identity.incarnation.isWitness != true }
+        var stored: [ShardID: StoredKeyLookup?] = [:]
+        for ordinal in withKeys {
+            let path = opener.folders.path(of: groups.all[ordinal])
+            var keys = opened[ordinal].map { StoredKeyLookup(replica: path, keyTransfers: $0.files.keyTransfers) }
+            do throws(StorageError) {
+                if postponed.contains(ordinal) { keys = try StoredKeyLookup(StoredReplica(directory: path)) }
+            } catch {
+                // Skip a damaged replica, and still check the ranges of the other shards.
+                guard error.kind == .damaged else { throw error }
+                continue
+            }
+            stored.updateValue(keys, forKey: groups.all[ordinal].id)
+        }
+        do throws(StorageError) {
+            let warnings = try RangeCheck(groups.cluster, shards: stored).run()
+            for warning in warnings { opener.log.warning("\(warning)") }
+            return warnings.isEmpty && stored.count == withKeys.count
+        } catch {
+            // Only warn about damage. The damaged table is rebuilt later, when its running replica hits the damage.
+            guard error.kind == .damaged else { throw error }
+            opener.log.warning("the shards' ranges can't be checked: \(error)")
+            return false
         }
     }
 
@@ -388,6 +424,13 @@ final class NodeStorage: Sendable {
     func reopenReplica(ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (ReopeningResult) -> Void) {
         let shard = groups.all[ordinal]
         if closedReplicas.stopReason(of: ordinal) != nil { return completion(.stopped) }
+        let isFirst = deferredOpenings?.tryEnqueue(ordinal) { [self] in
+            defer { opener.start.recordEndOfDeferredOpening() }
+            guard !closedReplicas.isStopping else { return }
+            let result = reopen(ordinal, of: groups, isFirst: true)
+            if !closedReplicas.isStopping { completion(result) }
+        }
+        if isFirst == true { return }
         // Exit if the ledger has vanished, since reopening would silently create an empty replica.
         let ledgerPath = opener.folders.path(of: shard) + "/ledger.sqlite"
         if access(ledgerPath, F_OK) != 0 {
@@ -399,13 +442,18 @@ final class NodeStorage: Sendable {
         }
     }
 
-    private func reopen(_ ordinal: Int, of groups: NodeGroups) -> ReopeningResult {
+    func expediteOpening(ofShard ordinal: Int, for demand: OpeningOrder.Demand) { deferredOpenings?.record(demand, for: ordinal) }
+
+    /// - Parameter isFirst: the start has deferred this opening. A long check is postponed, so that it holds up no other replica.
+    private func reopen(_ ordinal: Int, of groups: NodeGroups, isFirst: Bool = false) -> ReopeningResult {
         let shard = groups.all[ordinal]
         let log = NodeLog.forShard(shard.name, opener.log)
         do throws(StorageError) {
-            let replica = try open(
-                ordinal, of: groups, isWitness: nil, progressHandler: closedReplicas.progressHandler(of: ordinal, log: log))
-            if closedReplicas.hasRebuilt(ordinal, nowUsing: replica.files.table.path) { rebuildCounter.add(1, ordering: .relaxed) }
+            let handler = isFirst ? closedReplicas.startupCheckHandler(of: ordinal) : closedReplicas.progressHandler(of: ordinal, log: log)
+            let replica = try open(ordinal, of: groups, isWitness: nil, progressHandler: handler)
+            if !isFirst, closedReplicas.hasRebuilt(ordinal, nowUsing: replica.files.table.path) {
+                rebuildCounter.add(1, ordering: .relaxed)
+            }
             closedReplicas.remove(ordinal)
             if replica.hasBeenMember { recordMembership(shard: ordinal) }
             Self.logReplicaState(replica.files, of: groups.cluster, to: log)
@@ -417,7 +465,8 @@ final class NodeStorage: Sendable {
                 closedReplicas.recordBlocker(of: ordinal, String(error.cause))
                 log.warning("\(error.cause); the replica tries again")
                 return .postponed
-            case .damaged where opener.tryQuarantine(shard, of: groups.cluster, after: error): return reopen(ordinal, of: groups)
+            case .damaged where opener.tryQuarantine(shard, of: groups.cluster, after: error):
+                return reopen(ordinal, of: groups, isFirst: isFirst)
             case .damaged where !shard.isMap && hasWorkingShard(besides: ordinal, of: groups):
                 opener.keepClosed(ordinal, shard, after: error)
                 return .stopped
@@ -497,7 +546,9 @@ final class NodeStorage: Sendable {
 
     /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
     func close() {
+        opener.start.stop()
         closedReplicas.interruptChecks()
+        for _ in 0..<(deferredOpenings?.stop() ?? 0) { opener.start.recordEndOfDeferredOpening() }
         closedReplicas.waitForReopenings()
         replicaChangeQueue.sync {
             for replica in replicas.withLock({ $0.values }) { replica.close() }

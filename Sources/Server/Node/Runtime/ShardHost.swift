@@ -23,6 +23,8 @@ package final class ShardHost {
     private var reopeningBackoffs: [Int: ReopeningBackoff] = [:]
     /// The replicas that stay closed, since they are damaged beyond repair.
     private var damagedOrdinals: Set<Int> = []
+    /// The closed replicas for which a command has arrived.
+    private var awaitedOrdinals: Set<Int> = []
 
     private static let busyReply = AdministrationReply.refused("BUSY a replica of this shard is being added or removed; try again")
 
@@ -37,6 +39,7 @@ package final class ShardHost {
         self.limits = limits
         self.port = port
         self.otherLoops = otherLoops
+        table.onMessageForClosedReplica = { [weak self] in self?.expediteOpening($0, for: .peer) }
         makeExecutorsForNewGroups()
     }
 
@@ -101,10 +104,17 @@ package final class ShardHost {
         if let otherLoops, !table.owns(ordinal) { return otherLoops.makeProxyExecutor(ordinal) }
         let access = port.makeShardAccess(settings: settings(ordinal))
         if !groups.all[ordinal].isMap { access.onKeysChanged = { [weak table] in table?.gateway?.keysChanged($0) } }
+        access.onCommandWithoutReplica = { [weak self] in self?.expediteOpening(ordinal, for: .command) }
         table.shardAccesses[ordinal] = access
         startServer(ordinal)
         if table.reopeningOrdinals.contains(ordinal), beginReplicaChange(ordinal, { _ in }) { reopenAfterBackoff(ordinal) }
         return port.executor(for: access)
+    }
+
+    private func expediteOpening(_ ordinal: Int, for demand: OpeningOrder.Demand) {
+        guard table.reopeningOrdinals.contains(ordinal) else { return }
+        if demand == .command { awaitedOrdinals.insert(ordinal) }
+        port.expediteOpening(ordinal, for: demand)
     }
 
     private func settings(_ ordinal: Int) -> ShardServer.Settings {
@@ -128,6 +138,7 @@ package final class ShardHost {
             onEvent: { [weak self] event, server in self?.handle(event, of: server, at: ordinal) })
         guard let server = table.shardAccesses[ordinal]?.localReplicaServer else { return }
         server.executorOfOtherShard = { [weak table] in table?.router?.directShardExecutor($0) }
+        if awaitedOrdinals.remove(ordinal) != nil { server.expediteFirstElection() }
         table.set(server, at: ordinal)
     }
 

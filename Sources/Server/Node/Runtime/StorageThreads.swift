@@ -44,6 +44,11 @@ struct StorageThreads {
         self.timer = timer
     }
 
+    /// A further pool, which its owner has to stop first.
+    func makePool(named name: String, threadsMax: Int) throws(StorageError) -> ThreadPool {
+        try ThreadPool(name: name, threadsMax: threadsMax, timerThread: timer)
+    }
+
     func makeQueues() -> Queues {
         Queues(
             ledger: SerialQueue(ledgerPool), table: SerialQueue(tablePool), writer: SerialQueue(writerPool),

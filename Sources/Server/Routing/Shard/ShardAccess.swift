@@ -32,6 +32,9 @@ package final class ShardAccess {
     /// Called with the keys that have changed, while change reports are turned on. The argument is nil if any key may have changed.
     package var onKeysChanged: (KeyChanges?) -> Void = { _ in }
 
+    /// Called for each command, of this node or a peer, that arrives while no replica is attached.
+    package var onCommandWithoutReplica: () -> Void = {}
+
     package init(settings: ShardServer.Settings, network: any NetworkPort, timing: any TimingPort) {
         self.settings = settings
         self.network = network
@@ -105,8 +108,11 @@ package final class ShardAccess {
         let refusal = Refusal.notLeader(nil)
         switch message {
         case .propose(let session, let sequence, _, _):
+            onCommandWithoutReplica()
             network.send(.refused(session: session, sequence: sequence, refusal), to: node, shard: shard)
-        case .query(let token, _, _, _): network.send(.queryRefused(token: token, refusal), to: node, shard: shard)
+        case .query(let token, _, _, _):
+            onCommandWithoutReplica()
+            network.send(.queryRefused(token: token, refusal), to: node, shard: shard)
         case .snapshotWanted: network.send(.snapshotUnavailable, to: node, shard: shard)
         case .leads:
             leader = node
@@ -153,6 +159,9 @@ extension ShardAccess: CommandExecutor {
             if hasLostOnlyReplica {
                 return completion(.failed(.unavailable("shard \(settings.shard.name) is damaged, see decree status: nothing happened")))
             }
+            onCommandWithoutReplica()
+            // A replica that is attached later may be behind the leader's answer to this read.
+            if isLocal { forwardsLocalReadsToLeader = true }
             shardClients.execute(command, of: connection, completion: completion)
             return timing.scheduleEndOfIteration()
         }

@@ -169,7 +169,9 @@ package final class LoadLoop {
             taken += end
             if connection.greetingRepliesLeft > 0 {
                 connection.greetingRepliesLeft -= 1
-                if case .failure(let error) = reply { failure = BenchFailure("READONLY is refused: \(error.code)") }
+                if case .failure(let error) = reply {
+                    failure = BenchFailure("\(settings.isReadOnly ? "READONLY" : "AUTH") is refused: \(error.code)")
+                }
             } else if connection.pending.isEmpty {
                 throw MalformedReply(connection.input.bytes)
             } else {

@@ -92,7 +92,7 @@ package struct LoadSettings: Sendable {
 
     var dialect: Dialect {
         switch wireProtocol {
-        case .redis: .redis(RedisDialect(isReadOnly: isReadOnly))
+        case .redis: .redis(RedisDialect(isReadOnly: isReadOnly, login: endpoints.first?.login))
         case .etcd: .etcd(EtcdDialect(endpoints[0].description))
         }
     }

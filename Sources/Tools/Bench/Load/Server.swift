@@ -14,6 +14,7 @@ package struct Server {
         }
         self.endpoint = endpoint
         dialect = wireProtocol == .redis ? .redis(RedisDialect()) : .etcd(EtcdDialect(endpoint.description))
+        if let login = endpoint.login { _ = try ask(["AUTH"] + login) }
     }
 
     /// Checks that each endpoint answers a PING. Otherwise throws an error of one line, since the figures would be worthless.
@@ -105,7 +106,7 @@ package struct Server {
 
     private func refusal(of name: String, code: String) -> BenchFailure {
         let needsLogin = code == "NOAUTH" || code == "NOPERM"
-        let advice = needsLogin ? ": the benchmark sends no password, so let the server take all commands without one" : ""
+        let advice = needsLogin ? ": the benchmark sends no password, except DECREE_PASSWORD with recovery --endpoint" : ""
         var failure = BenchFailure("\(endpoint) refuses \(name): \(code)\(advice)")
         failure.isPermanent = needsLogin
         return failure

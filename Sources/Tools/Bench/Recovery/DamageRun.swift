@@ -89,7 +89,7 @@ final class DamageRun {
         let first = watch.pollState(seconds: options.repairSeconds)
         let needsReplacement = hasPeers && (first == .exited || first == .refusesReads)
         if needsReplacement {
-            cluster.kill([node])
+            try cluster.kill([node])
             try cluster.wipe(node)
             try cluster.driver.replace(node, in: cluster) { try cluster.waitUntilCurrent(node) }
         }

@@ -32,7 +32,7 @@ final class DamageWatch {
     func pollState(seconds: Double) -> State {
         var state = State.refusesReads
         _ = Deadline(seconds).wait(pollMilliseconds: 5) {
-            state = cluster.isCaughtUp(node) ? readAll() : readDamagedKey()
+            state = cluster.driver.isCaughtUp(node) ? readAll() : readDamagedKey()
             if cluster.processes[node]?.poll() != nil { state = .exited }
             return state == .intact || state == .exited
         }
@@ -59,7 +59,7 @@ final class DamageWatch {
             }
         }
         // Count the server as intact only once it has caught up, since it may forward reads to its peers while it repairs its copy.
-        return cluster.isCaughtUp(node) ? state : .refusesReads
+        return cluster.driver.isCaughtUp(node) ? state : .refusesReads
     }
 
     /// Reads the keys, and returns a verdict for each, or nil for one that got an error. The result is nil if the whole request fails.

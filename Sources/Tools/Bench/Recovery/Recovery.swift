@@ -9,9 +9,10 @@ package struct Recovery: ParsableArguments {
 
         func applies(to driver: any SystemDriver) -> Bool {
             guard driver.isDurable else { return self == .power }
+            if driver.remoteNodes != nil, ![.all, .leader, .follower, .kills].contains(self) { return false }
             if driver is SentinelDriver { return self == .leader || self == .frozen }
             if self == .damage { return driver.name != EtcdDriver.Timers.decree.system }
-            return self == .frozen ? driver.supportsFailover : driver.endpoints.count > 1 || (self != .follower && self != .wiped)
+            return self == .frozen ? driver.supportsFailover : driver.nodesWithKeys.count > 1 || (self != .follower && self != .wiped)
         }
     }
 
@@ -20,6 +21,19 @@ package struct Recovery: ParsableArguments {
 
     @OptionGroup var systems: Systems
     @OptionGroup var server: ServerOptions
+    @OptionGroup var remote: RemoteOptions
+
+    @Option(help: ArgumentHelp("Run the nodes, shards and settings of this cluster file, on this machine.", valueName: "file"))
+    var config: String?
+
+    @Option(help: ArgumentHelp("Run this decree program instead. Give several to compare them.", valueName: "path"))
+    var program: [String] = []
+
+    @Option(help: ArgumentHelp("Exit with 75 if recovery takes longer than in this report of --json.", valueName: "file"))
+    var baseline: String?
+
+    @Option(help: ArgumentHelp("Exit with 75 if a median time of recovery is longer.", valueName: "seconds"), transform: TimeOption.seconds)
+    var limit: Double?
 
     @Option(parsing: .upToNextOption, help: "The scenarios to run; by default, each of them, or with --server: all, power and damage.")
     var scenarios: [Scenario] = []
@@ -76,11 +90,16 @@ package struct Recovery: ParsableArguments {
     package func run(on testbed: Testbed) throws -> FindingReport {
         try checkOptions()
         let plan = try RecoveryPlan(self, on: testbed)
+        let gate = try RecoveryGate(limit: limit, baselinePath: baseline)
+        try gate.requireBaseline(of: plan.trials)
         for line in plan.omissionNotes { testbed.say(line) }
+        if let nodes = plan.drivers.first?.remoteNodes { try remote.requireConsent(to: nodes, scenarios: plan.scenarios, say: testbed.say) }
         try plan.userServer?.requireDataInDirectory(on: testbed)
-        let relay = try distance.isEmpty ? nil : Relay.start(plan.drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
+        let relay = try distance.isEmpty ? nil : Relay.start((plan.drivers.first as? DecreeDriver)?.relayLinks ?? [])
         defer { _ = try? relay?.stop() }
-        return try measure(plan, on: testbed)
+        var report = try measure(plan, on: testbed)
+        report.regressions = gate.regressions(in: report.findings, of: plan.drivers.filter(\.isGated).map(\.name))
+        return report
     }
 
     private func measure(_ plan: RecoveryPlan, on testbed: Testbed) throws -> FindingReport {
@@ -107,6 +126,11 @@ package struct Recovery: ParsableArguments {
                 let line = report.add(result, of: trial)
                 testbed.save(report.current)
                 say(line)
+                guard trial.driver.remoteNodes != nil else { continue }
+                try cluster.get().restoreRemoteNodes()
+                try cluster.get().deleteKeysFromRemoteNodes()
+                // Kill no more nodes of a user's cluster once something has gone wrong.
+                if case .failure = result { return report.current }
             } while trial.damage != nil
         }
         return report.current
@@ -126,6 +150,12 @@ package struct Recovery: ParsableArguments {
             [0, 1, 3].contains(distance.count) && distance.allSatisfy((0...2000).contains),
             "distance: one or three times, from 0ms to 2000ms")
         try require(distance.isEmpty || systems.isDefaultSelection || systems.systems == ["decree"], "distance: only with --systems decree")
-        try require(distance.isEmpty || server.server == nil, "distance: not with --server")
+        try require(distance.isEmpty || server.server == nil && config == nil, "distance: not with --server or --config")
+        try require(limit.map { $0 > 0 } ?? true, "limit: above 0")
+        try require(baseline == nil || rounds >= RecoveryGate.roundsMin, "baseline: needs --rounds \(RecoveryGate.roundsMin) or more")
+        try require(
+            remote.endpoint.isEmpty
+                || systems.isDefaultSelection && server.server == nil && config == nil && program.isEmpty && distance.isEmpty,
+            "endpoint: not with --systems, --server, --config, --program or --distance")
     }
 }

@@ -29,6 +29,21 @@ package struct RecoveryFigures {
     package var nodeChart: BarChart { chart("Time to recover when one server fails") { !$0.restartsAll } }
     package var restartChart: BarChart { chart("Time to recover when all servers fail") { $0.restartsAll } }
 
+    /// One stacked bar for each recovery in which a node starts. It shows one round, since the medians of phases would not add up.
+    var phaseChart: BarChart {
+        let panels = timedScenarios.map { timed in
+            let bars: [BarChart.Bar] = timed.findings.map(\.system).distinct.compactMap { system in
+                let rounds = timed.findings.filter { $0.system == system }.compactMap(\.phases).map {
+                    BarChart.Bar(name: system, parts: $0)
+                }
+                return rounds.isEmpty ? nil : rounds.sorted { $0.values[0] < $1.values[0] }[rounds.count / 2]
+            }
+            return BarChart.Panel(title: timed.title, bars: bars)
+        }
+        let legend = "The new leader's start, or the returning follower's, in the median round. It ends when all its shards have caught up."
+        return BarChart("Where a start's time went", panels, legend: legend, sharesScale: true)
+    }
+
     /// A Markdown summary of the lost writes, and of Decree's recovery times relative to those of etcd with the same timers.
     package var markdown: String {
         let shares: [[String]] = timedScenarios.compactMap { timed in
@@ -62,7 +77,8 @@ package struct RecoveryFigures {
             let bars: [BarChart.Bar] = timed.findings.map(\.system).distinct.compactMap { system in
                 let times = timed.times(of: system)
                 let name = timed.findings.first { $0.system == system }?.setup?.label ?? system
-                return times.isEmpty ? nil : BarChart.Bar(name: name, values: times, unit: .seconds, isHighlighted: system == "Decree")
+                return times.isEmpty
+                    ? nil : BarChart.Bar(name: name, values: times, unit: .seconds, isHighlighted: system.hasPrefix("Decree"))
             }
             return BarChart.Panel(title: "\(timed.title): \(timed.caption)", bars: bars)
         }
@@ -71,8 +87,8 @@ package struct RecoveryFigures {
             $0 > 1 ? "A bar with a line is the median of \($0) rounds, and the line shows their range." : nil
         }
         let single = !rounds.contains(1) ? nil : medians == nil ? "Bars show one round." : "The others show one round."
-        let legend = [medians, single, "Each panel has its own scale."].compactMap(\.self).joined(separator: " ")
-        return BarChart(title + " (less is better)", panels, legend: legend)
+        let legend = [medians, single, "All panels share one scale."].compactMap(\.self).joined(separator: " ")
+        return BarChart(title + " (less is better)", panels, legend: legend, sharesScale: true)
     }
 
     /// The timed scenarios at each size. The control server is left out: it may lose writes, so its times are not comparable.

@@ -28,12 +28,31 @@ struct RecoveryReport {
                 "failed writes: with an error or without a reply. A fault causes some, and they are not lost writes.",
             ] + scenarios.flatMap(Self.legend).distinct
         report = FindingReport(
-            title: "Crash recovery", subtitle: Testbed.subtitle(rounds: options.rounds),
+            title: "Crash recovery", subtitle: Testbed.subtitle(rounds: options.rounds, isRemote: drivers.first?.remoteNodes != nil),
             sections: scenarios.map { Self.section($0, options) },
-            notes: legend + testbed.notes + (roundTrips.isEmpty ? [] : ["A relay puts round trips of \(roundTrips) ms between the nodes."])
+            notes: legend + testbed.notes + drivers.flatMap(Self.notes)
+                + (roundTrips.isEmpty ? [] : ["A relay puts round trips of \(roundTrips) ms between the nodes."])
                 + drivers.map { "\($0.name): \($0.guaranteeNote)" + ($0.isDurable ? " \($0.recovery)" : "") })
         let command = (["decree"] + CommandLine.arguments.dropFirst().map(Self.quoted)).joined(separator: " ")
-        report.origin = [try machine.description(drivers.filter(\.isDurable)), "\(Date().ISO8601Format()): \(command)"]
+        let place = try Self.remoteDescription(of: drivers[0]) ?? machine.description(drivers.filter(\.isDurable))
+        report.origin = [place, "\(Date().ISO8601Format()): \(command)"]
+    }
+
+    private static func remoteDescription(of driver: any SystemDriver) -> String? {
+        guard let decree = driver as? DecreeDriver, let nodes = decree.remoteNodes else { return nil }
+        let versions = nodes.endpoints.indices.compactMap { decree.status($0)?.version }.distinct
+        return "Decree \(Text.list(versions)), the cluster \(nodes.cluster) at \(Text.list(nodes.endpoints.map(\.description)))."
+    }
+
+    /// What a reader has to know about a program or a layout that the user has chosen.
+    private static func notes(on driver: any SystemDriver) -> [String] {
+        guard let decree = driver as? DecreeDriver else { return [] }
+        let layout = decree.loadedShards.first.map { watched in
+            "\(decree.name) has \(decree.endpoints.count) nodes, and keys in \(decree.loadedShards.count) shards. "
+                + "A leader, a follower, an outage and the first write are those of \(watched.name)."
+        }
+        let commands = decree.remoteNodes.map { _ in "The times include those of the commands that kill and start a node." }
+        return [decree.name == "Decree" ? nil : "\(decree.name) is \(decree.program).", layout, commands].compactMap(\.self)
     }
 
     var isEmpty: Bool { report.findings.isEmpty }
@@ -58,8 +77,8 @@ struct RecoveryReport {
     var current: FindingReport {
         var current = report
         current.heading = abortedTrialLines + drivers.flatMap(verdicts) + warnings
-        let chart = RecoveryFigures(report: report).chart
-        current.chart = chart.panels.isEmpty ? nil : chart
+        let figures = RecoveryFigures(report: report)
+        current.charts = [figures.chart, figures.phaseChart].filter { !$0.panels.isEmpty }
         return current
     }
 

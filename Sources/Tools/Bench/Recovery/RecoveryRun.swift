@@ -15,6 +15,9 @@ final class RecoveryRun {
     /// The node whose local data the final check reads. If nil, the check reads through the cluster, as clients do.
     private var caughtUpNode: Int?
     private var warning: String?
+    /// When the benchmark has paused its own load, and let it go on. Without these marks, the plots would suggest an outage.
+    private var pauses: [(moment: UInt64, text: String)] = []
+    private var startPhases: [BarChart.Part]?
 
     init(options: Recovery, cluster: Cluster, load: LoadSettings, say: @escaping (String) -> Void) throws {
         self.options = options
@@ -39,11 +42,13 @@ final class RecoveryRun {
             case .rolling: try restartInTurn()
             case .damage: preconditionFailure("a trial of damage has a plan for a DamageRun")
             }
-        guard !events.isEmpty, let outcome = outcomes.last else { return Measurement(figures + (try verifyWrites())) }
-        let marks = events.map { Plot.Mark(at: Clock.seconds(from: outcome.startedAt, to: $0.moment), text: $0.text) }
+        guard !events.isEmpty, let outcome = outcomes.last else { return Measurement(figures + (try verifyWrites()), phases: startPhases) }
+        let marks = (events + pauses).sorted { $0.moment < $1.moment }.map {
+            Plot.Mark(at: Clock.seconds(from: outcome.startedAt, to: $0.moment), text: $0.text)
+        }
         var measured = Measurement(
             figures + [Figure("failed", outcome.result.errorCount)] + (try verifyWrites()), errors: outcome.result.errors,
-            timeline: outcome.result.timeline, marks: marks)
+            timeline: outcome.result.timeline, marks: marks, phases: startPhases)
         measured.warning = warning
         return measured
     }
@@ -51,7 +56,7 @@ final class RecoveryRun {
     // MARK: Scenarios
 
     private func killAll() throws -> [Figure] {
-        try runShortLoad(load) { cluster.kill(cluster.nodes) }
+        try runShortLoad(load) { try cluster.kill(cluster.nodes) }
         return try restartAll()
     }
 
@@ -67,9 +72,10 @@ final class RecoveryRun {
             control.stopOverwritingKeys()
             // Pause the load, so that the restart is timed without it, as in the scenario that kills all nodes.
             control.completedMax = 0
+            pauses.append((Clock.now(), "load paused"))
             recordEvent("started")
             figures = try restartAll()
-            control.completedMax = .max
+            resume(control)
             Clock.sleep(0.5)
         }
         return figures
@@ -96,7 +102,7 @@ final class RecoveryRun {
         try cluster.startAll()
         let clients = try [Mix.set, .get].map { mix in
             // One client for each node retries quickly until it succeeds.
-            var probe = try loadOnOtherKeys("ap", clients: load.endpoints.count)
+            var probe = try loadOnOtherKeys("p", clients: load.endpoints.count)
             probe.mix = mix
             probe.detectsLostWrites = mix == .set
             probe.pause = 0.002
@@ -105,15 +111,23 @@ final class RecoveryRun {
         }
         defer { for client in clients { client.control.stop() } }
         try cluster.wait("a write and a read") { clients.allSatisfy { $0.control.completedCount > 0 } }
+        for client in clients { client.control.stop() }
+        var figures: [Figure] = []
+        if cluster.driver.keyPrefixes.count > 1 {
+            try cluster.waitForWrite(through: load.endpoints[0])
+            figures.append(Figure("every shard", Clock.seconds(Clock.now() - start), .seconds))
+        }
         let probes = try clients.map { try $0.stop() }
-        outcomes += probes
+        probes.forEach(record)
+        startPhases = cluster.driver.startPhases(try cluster.leader())
         return zip(["first write", "first read"], probes).map { Figure($0, Clock.seconds(($1.firstSuccess ?? start) - start), .seconds) }
+            + figures
     }
 
     private func restartOne() throws -> Figure {
         try cluster.waitUntilWritable()
         let node = try cluster.follower()
-        try runShortLoad(loadOnOtherKeys("aq", clients: load.clients)) { cluster.kill([node]) }
+        try runShortLoad(loadOnOtherKeys("q", clients: load.clients)) { try cluster.kill([node]) }
         let seconds = try Clock.time {
             try cluster.start(node)
             try cluster.waitUntilCurrent(node)
@@ -130,7 +144,7 @@ final class RecoveryRun {
                 try cluster.freeze(leader) { try waitForFailover(probe) }
                 recordEvent("continued")
             } else {
-                cluster.kill([leader])
+                try cluster.kill([leader])
                 if cluster.driver.supportsFailover { try waitForFailover(probe) }
                 recordEvent("started")
                 try cluster.start(leader)
@@ -180,6 +194,7 @@ final class RecoveryRun {
             ]
             figures += costs(of: node)
             caughtUpNode = node
+            startPhases = cluster.driver.startPhases(node)
             Clock.sleep(1)
         }
         return figures + [Figure("longest outage", outageSeconds(after: events[1].moment), .seconds)]
@@ -189,11 +204,11 @@ final class RecoveryRun {
     private func killAndKeepDown(_ node: Int, isWiped: Bool, _ control: LoadControl) throws -> Int {
         control.stopOverwritingKeys()
         recordEvent("killed")
-        cluster.kill([node])
+        try cluster.kill([node])
         let before = control.completedCount
         control.completedMax = before + options.missed
         if isWiped { try cluster.wipe(node) }
-        Clock.sleep(options.away)
+        let back = Clock.now() + Clock.nanoseconds(options.away)
         while case let count = control.completedCount, count < control.completedMax {
             let reportAt = Clock.now() + Clock.nanoseconds(10)
             try cluster.wait("the writes that the follower misses") {
@@ -205,16 +220,18 @@ final class RecoveryRun {
                 )
             }
         }
+        pauses.append((Clock.now(), "load paused"))
+        if case let now = Clock.now(), now < back { Clock.sleep(Clock.seconds(back - now)) }
         let paused = control.completedCount
-        control.completedMax = .max
+        resume(control)
         try cluster.wait("the load to continue") { control.completedCount > paused }
         return paused - before
     }
 
     private func costs(of node: Int) -> [Figure] {
-        let memory = Figure("memory", Usage([cluster.processes[node]?.processID].compactMap(\.self)).peakMemory, .bytes)
-        guard let transport = (cluster.driver as? DecreeDriver)?.status(node)?.transport else { return [memory] }
-        return [memory, Figure("received", transport.streamBytesReceived + transport.datagramBytesReceived, .bytes)]
+        let memory = cluster.processes[node].map { Figure("memory", Usage([$0.processID]).peakMemory, .bytes) }
+        let transport = (cluster.driver as? DecreeDriver)?.status(node)?.transport
+        return [memory, transport.map { Figure("received", $0.streamBytesReceived + $0.datagramBytesReceived, .bytes) }].compactMap(\.self)
     }
 
     private func killAtRandom(seed: UInt64) throws -> [Figure] {
@@ -225,7 +242,7 @@ final class RecoveryRun {
                 Clock.sleep(0.5 + 2 * random.fraction())
                 let node = random.number(below: cluster.nodes.count)
                 events.append((Clock.now(), ""))
-                cluster.kill([node])
+                try cluster.kill([node])
                 Clock.sleep(random.fraction())
                 try cluster.start(node)
             }
@@ -254,15 +271,28 @@ final class RecoveryRun {
         ]
     }
 
+    private func resume(_ control: LoadControl) {
+        pauses.append((Clock.now(), "load goes on"))
+        control.completedMax = .max
+    }
+
     private func recordEvent(_ event: String) { events.append((Clock.now(), event)) }
 
     // MARK: Loads
 
     @discardableResult
     private func run(_ load: LoadSettings, during body: (LoadControl) throws -> Void) throws -> LoadOutcome {
-        let outcome = try load.run(during: body)
-        outcomes.append(outcome)
+        // Record the load's keys even if `body` fails, so that they can be deleted.
+        var result: Result<Void, any Error> = .success(())
+        let outcome = try load.run { control in result = Result { try body(control) } }
+        record(outcome)
+        try result.get()
         return outcome
+    }
+
+    private func record(_ outcome: LoadOutcome) {
+        outcomes.append(outcome)
+        cluster.recordKeys(of: outcome.settings.keys, count: outcome.checkedKeys?.bounds.count ?? 0)
     }
 
     /// Runs the load for a second before the crash, so that the log has a tail that no checkpoint has copied yet.
@@ -282,7 +312,7 @@ final class RecoveryRun {
     /// Runs `load` together with a probe that always has a free connection, and so notices when the system accepts writes again. The load's
     /// own clients may all be stuck on requests to a dead leader, in etcd for 7 s.
     private func runWithProbe(_ load: LoadSettings, during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
-        var probe = try loadOnOtherKeys("ap", clients: 128)
+        var probe = try loadOnOtherKeys("p", clients: 128)
         probe.timeout = 1 + 2 * cluster.driver.longestRoundTrip
         probe.rate = 100 / probe.timeout
         probe.pause = 0.2
@@ -296,9 +326,10 @@ final class RecoveryRun {
     }
 
     /// A load on other keys of the same shard.
-    private func loadOnOtherKeys(_ prefix: String, clients: Int) throws -> LoadSettings {
+    private func loadOnOtherKeys(_ mark: String, clients: Int) throws -> LoadSettings {
         var side = load
-        side.keys = try KeySpace(count: max(clients, min(load.keys.count, 100_000)), prefixes: [.init(prefix)])
+        side.keys = try cluster.driver.keySpace(
+            count: max(clients, min(load.keys.count, 100_000)), prefixes: [cluster.driver.keyPrefixes[0] + mark])
         side.clients = clients
         side.checkedKeys = nil
         return side

@@ -4,7 +4,7 @@ enum VerifiablePreload {
 
     /// Writes each key once. Returns the settings for the scenario's load, which overwrites these keys.
     static func run(on cluster: Cluster, keys: Int, options: Recovery, say: @escaping (String) -> Void) throws -> LoadSettings {
-        var load = cluster.driver.load(try KeySpace(count: keys))
+        var load = cluster.driver.load(try cluster.driver.keySpace(count: keys, prefixes: cluster.driver.keyPrefixes))
         load.clients = min(options.clients, keys)
         load.valueSize = options.valueSize
         load.interval = 0.1
@@ -12,8 +12,9 @@ enum VerifiablePreload {
         load.detectsLostWrites = true
         var fill = load.preloadSettings()
         fill.detectsLostWrites = true
-        fill.checkedKeys = CheckedKeys(keyCount: keys, clients: load.clients)
+        fill.checkedKeys = CheckedKeys(keyCount: load.keys.count, clients: load.clients)
         var stallSeconds = 0.0
+        cluster.recordKeys(of: load.keys, count: load.keys.count)
         let outcome = try fill.runPreload(say: say) { [interval = fill.interval] point in
             stallSeconds = point.perSecond > 0 ? 0 : stallSeconds + interval
             return cluster.hasEndedNode || stallSeconds >= stallSecondsMax

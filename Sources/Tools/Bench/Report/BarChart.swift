@@ -1,5 +1,11 @@
 /// Panels of horizontal bars, for an SVG file, a page or a terminal. Scales are linear, and each bar shows its value.
 package struct BarChart {
+    /// A segment of a stacked bar.
+    package struct Part: Codable, Sendable {
+        let name: String
+        let seconds: Double
+    }
+
     package struct Bar {
         let name: String
         /// One value for each round; there is at least one. The bar shows their median, and a line shows their range.
@@ -10,6 +16,8 @@ package struct BarChart {
         var tail: Double?
         /// The best possible value, shown as a tick.
         var bound: Double?
+        /// Empty unless the bar is stacked. Parts get their colors by position, so all bars of a chart list the same ones.
+        private(set) var parts: [Part] = []
 
         package init(name: String, values: [Double], unit: Figure.Unit, isHighlighted: Bool, tail: Double? = nil, bound: Double? = nil) {
             self.name = name
@@ -20,7 +28,17 @@ package struct BarChart {
             self.bound = bound
         }
 
+        init(name: String, parts: [Part]) {
+            self.init(name: name, values: [parts.reduce(0) { $0 + $1.seconds }], unit: .seconds, isHighlighted: true)
+            self.parts = parts
+        }
+
         var label: String { unit.text(values.median) }
+        /// The parts that took any time, in brackets.
+        var partsText: String {
+            let texts = parts.filter { $0.seconds > 0 }.map { "\($0.name) \(unit.text($0.seconds))" }
+            return texts.isEmpty ? "" : " (\(texts.joined(separator: ", ")))"
+        }
         var range: [Double] { values + [tail].compactMap(\.self) }
         var axisValues: [Double] { range + [bound].compactMap(\.self) }
     }
@@ -96,14 +114,16 @@ package struct BarChart {
                 + panel.bars.map { bar in
                     let length = longest > 0 ? max(1, Int((40 * bar.values.median / longest).rounded())) : 1
                     let blanks = String(repeating: " ", count: longestNameLength - bar.name.count)
-                    return "  \(bar.name)\(blanks) \(String(repeating: "█", count: length)) \(bar.label)"
+                    return "  \(bar.name)\(blanks) \(String(repeating: "█", count: length)) \(bar.label)\(bar.partsText)"
                 }
         }
     }
 
     /// Wraps `parts` in an SVG element. Its background is opaque, since the page may be dark. Its `<desc>` is for screen readers and diffs.
     private static func image(_ title: String, of panels: [Panel], _ parts: [String], bottom: Double, _ attributes: String = "") -> String {
-        let description = panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined()
+        let description = panels.map {
+            "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)\($0.partsText)" }.joined(separator: "; ") + "."
+        }.joined()
         let (width, height) = (Int(width), Int(bottom + margin))
         return """
             <svg\(attributes) width="\(width)" height="\(height)" viewBox="0 0 \(width) \(height)" role="img" \
@@ -133,6 +153,11 @@ package struct BarChart {
             if !isNameAbove { parts.append(Self.text(bar.name, x: Self.margin, y: middle + 4.5, "")) }
             let color = bar.isHighlighted ? "#3b82f6" : "#b4bcc9"
             parts.append(Self.box(from: origin, to: x(bar.values.median), middle: middle, height: 16, color))
+            var end = 0.0
+            for (index, part) in bar.parts.enumerated() where part.seconds > 0 {
+                parts.append(Self.box(from: x(end), to: x(end + part.seconds), middle: middle, height: 16, Self.partColor(index)))
+                end += part.seconds
+            }
             if bar.range.count > 1 {
                 parts.append(Self.box(from: x(bar.range.min()), to: x(bar.range.max()), middle: middle, height: 1.5, "#1d2430"))
             }
@@ -141,7 +166,26 @@ package struct BarChart {
             parts.append(Self.text(bar.label, x: right, y: middle + 4.5, #"text-anchor="end""#))
             top += Self.lineHeight
         }
-        return parts
+        return parts + Self.key(to: panel.bars.first?.parts ?? [], top: &top)
+    }
+
+    /// Draws the color and the name of each part, four in a line, and moves `top` below them.
+    private static func key(to parts: [Part], top: inout Double) -> [String] {
+        defer { top += Double((parts.count + 3) / 4) * lineHeight }
+        return parts.enumerated().flatMap { [top] index, part in
+            let left = margin + Double(index % 4) * (width - 2 * margin) / 4
+            let middle = top + (Double(index / 4) + 0.6) * lineHeight
+            return [
+                box(from: left, to: left + 10, middle: middle, height: 10, partColor(index)),
+                text(part.name, x: left + 14, y: middle + 4, ##"font-size="12" fill="#5a6475""##),
+            ]
+        }
+    }
+
+    /// Okabe and Ito's palette, which people with color blindness can tell apart.
+    private static func partColor(_ index: Int) -> String {
+        let colors = ["#999999", "#56b4e9", "#d55e00", "#e69f00", "#009e73", "#0072b2", "#cc79a7"]
+        return colors[index % colors.count]
     }
 
     /// Draws text wrapped into lines, since SVG does not wrap text. Advances `top` past the last line.

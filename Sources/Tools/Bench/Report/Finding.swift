@@ -58,18 +58,21 @@ package struct Measurement {
     let variant: String
     let timeline: [LoadResult.Point]
     let marks: [Plot.Mark]
+    let phases: [BarChart.Part]?
     var setup: Finding.Setup?
     /// A reason to distrust the figures.
     var warning: String?
 
     package init(
-        _ figures: [Figure], errors: [String: Int] = [:], variant: String = "", timeline: [LoadResult.Point] = [], marks: [Plot.Mark] = []
+        _ figures: [Figure], errors: [String: Int] = [:], variant: String = "", timeline: [LoadResult.Point] = [], marks: [Plot.Mark] = [],
+        phases: [BarChart.Part]? = nil
     ) {
         self.figures = figures
         self.errors = errors
         self.variant = variant
         self.timeline = timeline
         self.marks = marks
+        self.phases = phases
     }
 
     /// All figures and errors in one line.
@@ -101,6 +104,8 @@ package struct Finding: Encodable, Sendable {
     let timeline: [LoadResult.Point]
     let marks: [Plot.Mark]
     let setup: Setup?
+    /// The phases of the start that the scenario has timed, if the system reports them.
+    let phases: [BarChart.Part]?
 }
 
 extension [Finding] {

@@ -21,7 +21,7 @@ package struct FindingReport: Encodable {
     /// The findings of all rounds for one system and variant. There is at least one.
     private typealias Row = [Finding]
 
-    private enum CodingKeys: CodingKey { case title, subtitle, heading, origin, findings, notes, breakdown }
+    private enum CodingKeys: CodingKey { case title, subtitle, heading, origin, findings, notes, breakdown, regressions }
 
     private let title: String
     package let subtitle: String
@@ -31,8 +31,10 @@ package struct FindingReport: Encodable {
     package private(set) var findings: [Finding] = []
     /// The first lines of the text and of the page.
     package internal(set) var heading: [String] = []
-    /// The chart that is shown above the tables.
-    var chart: BarChart?
+    /// The charts that are shown above the tables.
+    var charts: [BarChart] = []
+    /// The times that fail `--limit` or `--baseline`.
+    package internal(set) var regressions: [String] = []
     /// The versions, the machine, the date and the command line.
     var origin: [String] = []
     /// Why the benchmark ended early. Nil if it ran to completion.
@@ -51,7 +53,7 @@ package struct FindingReport: Encodable {
                 scenario: scenario, system: system, variant: size.map { Text.number($0) } ?? measured.variant,
                 variantNumber: size.map(Double.init),
                 round: round, figures: measured.figures, errors: measured.errors, timeline: measured.timeline, marks: measured.marks,
-                setup: measured.setup))
+                setup: measured.setup, phases: measured.phases))
     }
 
     /// Returns this report with `other` appended, and its scenarios renamed to `part/scenario`. The notes of `other` may not apply to the
@@ -92,8 +94,8 @@ package struct FindingReport: Encodable {
     }
 
     package var text: String {
-        let tables = nonEmptySections.map { "\($0.title)\n" + Text.table(table($0, $1, showsErrors: true)) }
-        let head = [heading, chart?.lines ?? [], origin].filter { !$0.isEmpty }.map { $0.joined(separator: "\n") + "\n" }
+        let tables = nonEmptySections.map { "\($0.title)\n" + self.tables($0, $1, showsErrors: true).map { Text.table($0) }.joined() }
+        let head = ([heading] + charts.map(\.lines) + [origin]).filter { !$0.isEmpty }.map { $0.joined(separator: "\n") + "\n" }
         return (head + tables + (notes.isEmpty ? [] : ["Notes\n" + notes.map { "- \($0)\n" }.joined()])).joined(separator: "\n")
     }
 
@@ -103,13 +105,13 @@ package struct FindingReport: Encodable {
         let tables: [String] = nonEmptySections.map { section, rows in
             // The errors go into a list. As a column, they would make the table wider than the window.
             let errors = rows.filter { !$0.errors.isEmpty }.map { "Errors of \(Self.name($0[0])): \(Text.errors($0.errors))" }
-            let parts = [HTML.table(table(section, rows, showsErrors: false))] + (errors.isEmpty ? [] : [HTML.list(errors)])
+            let parts = self.tables(section, rows, showsErrors: false).map(HTML.table) + (errors.isEmpty ? [] : [HTML.list(errors)])
             return HTML.section(section.title, note: section.note, parts + plots(rows, of: section))
         }
-        let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.html, origin.isEmpty ? nil : HTML.list(origin)].compactMap(\.self)
+        let parts = (heading.isEmpty ? [] : [HTML.list(heading)]) + charts.map(\.html) + (origin.isEmpty ? [] : [HTML.list(origin)])
         let summary = parts.isEmpty ? [] : [HTML.section("Summary", parts)]
         return HTML.page(
-            title: title, subtitle: subtitle, failures: failures,
+            title: title, subtitle: subtitle, failures: failures + regressions,
             summary + tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))
     }
 
@@ -129,14 +131,24 @@ package struct FindingReport: Encodable {
         }.filter { !$0.1.isEmpty }
     }
 
-    private func table(_ section: Section, _ rows: [Row], showsErrors: Bool) -> [[String]] {
-        let columns = rows.joined().flatMap(\.figures).map(\.name).distinct
+    /// One table for a single round. Several rounds get one of medians and one of sums, so that no row mixes them.
+    private func tables(_ section: Section, _ rows: [Row], showsErrors: Bool) -> [[[String]]] {
+        let figures = rows.joined().flatMap(\.figures)
+        guard rows.contains(where: { $0.count > 1 }) else { return [table(section, rows, of: figures, "", showsErrors: showsErrors)] }
+        let (counts, others) = (figures.filter { $0.unit == .count }, figures.filter { $0.unit != .count })
+        let hasSums = !counts.isEmpty || showsErrors && rows.joined().contains { !$0.errors.isEmpty }
+        return (others.isEmpty ? [] : [table(section, rows, of: others, "medians", showsErrors: false)])
+            + (hasSums ? [table(section, rows, of: counts, "sums of all rounds", showsErrors: showsErrors)] : [])
+    }
+
+    private func table(_ section: Section, _ rows: [Row], of figures: [Figure], _ corner: String, showsErrors: Bool) -> [[String]] {
+        let columns = figures.map(\.name).distinct
         let hasVariants = !section.variantTitle.isEmpty
         let hasErrors = showsErrors && rows.joined().contains { !$0.errors.isEmpty }
         func line(_ name: String, _ variant: String, _ cells: [String], _ errors: String) -> [String] {
             [name] + (hasVariants ? [variant] : []) + cells + (hasErrors ? [errors] : [])
         }
-        return [line("", section.variantTitle, columns.map { section.headings[$0] ?? $0 }, "errors")]
+        return [line(corner, section.variantTitle, columns.map { section.headings[$0] ?? $0 }, "errors")]
             + rows.map { row in line(row[0].system, row[0].variant, columns.map { cell(row.figures($0)) }, Text.errors(row.errors)) }
     }
 

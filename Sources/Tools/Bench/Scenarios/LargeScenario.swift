@@ -17,7 +17,7 @@ struct LargeScenario {
         driver.settings = "request-timeout: 300s\n"
         for key in LargeKey.all(count: count) where types.contains(key.type) {
             let cluster = try testbed.start(driver)
-            defer { cluster.kill(cluster.nodes) }
+            defer { try? cluster.kill(cluster.nodes) }
             try cluster.wait("the preferred leader") { driver.leader() == 0 }
             let server = try Server(driver.endpoints[0], timeout: 900)
             var dump: [UInt8] = []

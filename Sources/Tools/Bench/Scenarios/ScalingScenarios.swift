@@ -90,8 +90,8 @@ struct ScalingScenarios {
         // Wait until the shards are idle again.
         Clock.sleep(min(12, options.rest))
         let led = driver.status(0)?.shards.filter { $0.role == "leader" }.map(\.name) ?? []
-        figures.append(try timeUntilLed("one node killed", led) { cluster.kill([0]) })
-        cluster.kill(cluster.nodes)
+        figures.append(try timeUntilLed("one node killed", led) { try cluster.kill([0]) })
+        try cluster.kill(cluster.nodes)
         record(driver.name, Measurement(figures + [try timeUntilLed("all restarted", all, after: cluster.startAll)]))
     }
 
@@ -116,7 +116,7 @@ struct ScalingScenarios {
         }
         let figures = [
             Figure("all shards written after the start", try time(loads[0], after: cluster.startAll), .seconds),
-            Figure("after the loss", try time(loads[1]) { cluster.kill(stride(from: 0, to: count, by: 3)) }, .seconds),
+            Figure("after the loss", try time(loads[1]) { try cluster.kill(stride(from: 0, to: count, by: 3)) }, .seconds),
             Figure("memory", cluster.usage.peakMemory, .bytes), try Figure(missingOf: loads, say: testbed.say),
         ]
         record(driver.name, Measurement(figures))

@@ -146,7 +146,7 @@ struct StorageScenarios {
             Figure("memory of the command", memory, .bytes),
             Figure("of a node", cluster.usage.peakMemory, .bytes),
         ]
-        cluster.kill(cluster.nodes)
+        try cluster.kill(cluster.nodes)
         for node in cluster.nodes {
             try cluster.wipe(node)
             try cluster.run(["restore", "--from", out] + driver.arguments(node, cluster.directory))
@@ -220,7 +220,7 @@ struct StorageScenarios {
                     // Never kill the second node, since new nodes join through it.
                     let victim = cluster.nodes.filter { $0 != 1 && !next.removedNodes.contains($0) }.randomElement(using: &random) ?? 0
                     command.killAndWait()
-                    cluster.kill([victim])
+                    try cluster.kill([victim])
                     try cluster.start(victim)
                     try cluster.wait("a killed node") { next.status(victim) != nil }
                 }

@@ -1,12 +1,16 @@
 import DecreeProcesses
 import Foundation
+import DecreeRESPWriter
+import DecreeRESP
 
-/// The servers of one system on this machine. This class starts them, and kills them by process ID.
+/// The servers of one system. This class starts them on this machine and kills them by process ID, or leaves both to a `RemoteControl`.
 package final class Cluster {
     /// Starts and queries the servers. A scenario that adds nodes replaces this driver.
     var driver: any SystemDriver
     let directory: String
     private let servers = LocalCluster<Int>()
+    private let remoteControl: RemoteControl?
+    private var writtenKeys: [(keys: KeySpace, count: Int)] = []
     /// The processes that watch the servers, such as Sentinels.
     private var monitors: [ChildProcess] = []
     /// The subcommand that `run` has started, and its log.
@@ -28,13 +32,14 @@ package final class Cluster {
     /// Creates an empty directory for the servers; `deinit` removes it. Throws an error if something already listens on one of the ports,
     /// because the benchmark would then fill and measure that server instead.
     init(_ driver: any SystemDriver, on testbed: Testbed, mayLosePower: Bool = false) throws {
-        for endpoint in driver.endpoints { try Self.requireFreePort(endpoint, for: driver) }
+        for endpoint in driver.endpoints where driver.remoteNodes == nil { try Self.requireFreePort(endpoint, for: driver) }
         self.driver = driver
         syncDelay = testbed.syncDelay
         say = testbed.say
         memoryGroups = try testbed.memoryBytes.map { limit in try driver.endpoints.map { _ in try ControlGroup(.memory(bytes: limit)) } }
         directory = "\(testbed.directory)/system-\(driver.name.lowercased().filter { $0.isASCII && ($0.isLetter || $0.isNumber) })"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        remoteControl = driver.remoteNodes.map { [directory] in RemoteControl($0, directory: directory) }
         device = BlockDevice(holding: directory)
         if mayLosePower || syncDelay != nil {
             disk = try DiskSupervisor(delay: syncDelay, directories: mayLosePower ? nodes.map(dataDirectory) : [])
@@ -44,7 +49,8 @@ package final class Cluster {
 
     deinit {
         for monitor in monitors { monitor.killAndWait() }
-        kill(nodes)
+        killProcesses(of: Array(nodes))
+        restoreRemoteNodes()
         try? FileManager.default.removeItem(atPath: directory)
     }
 
@@ -55,7 +61,10 @@ package final class Cluster {
     func dataDirectory(_ node: Int) -> String { "\(directory)/data\(node + 1)" }
     func logPath(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
+    func restoreRemoteNodes() { remoteControl?.restore().forEach(say) }
+
     func start(_ node: Int) throws {
+        if let remoteControl { return try remoteControl.start(node) }
         // Check that nothing answers on the port. A server that survived being killed would wrongly pass every scenario.
         guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
@@ -83,8 +92,9 @@ package final class Cluster {
         for node in nodes { try start(node) }
     }
 
-    func kill(_ nodes: some Sequence<Int>) {
-        let killed = Array(nodes)
+    func kill(_ nodes: some Sequence<Int>) throws { try remoteControl?.kill(Array(nodes)) ?? killProcesses(of: Array(nodes)) }
+
+    private func killProcesses(of killed: [Int]) {
         let descendants = DescendantProcesses(of: killed.compactMap { processes[$0] })
         descendants.signal(SIGKILL)
         servers.remove(killed)
@@ -93,7 +103,7 @@ package final class Cluster {
 
     /// Kills all nodes, and reverts what they had not synced. Processes started afterwards write at full speed again.
     func cutPower() throws {
-        kill(nodes)
+        try kill(nodes)
         try disk?.cutPower()
         disk = try syncDelay.map { try DiskSupervisor(delay: $0) }
     }
@@ -141,6 +151,25 @@ package final class Cluster {
         if command.wait(seconds: 7200) != .exited(0) { throw BenchFailure("decree \(words[0]) has failed: \(Self.lastLine(output))") }
     }
 
+    // The benchmark's keys in a running cluster
+
+    /// Records that the keys below the number `count` may have been written.
+    func recordKeys(of keys: KeySpace, count: Int) { writtenKeys.append((keys, count)) }
+
+    /// Deletes the recorded keys, if the cluster outlives the benchmark.
+    func deleteKeysFromRemoteNodes() throws {
+        guard remoteControl != nil else { return }
+        try waitForWrite(through: driver.endpoints[0])
+        let keys = writtenKeys.lazy.flatMap { keys, count in (0..<count).lazy.map(keys.text) }
+        let server = try Server(driver.endpoints[0], timeout: 30)
+        var batch: [[UInt8]] = driver.readyKeys.map { Reply.request(["DEL", $0]) }
+        for key in keys {
+            if batch.count == 1000 { _ = try server.sendSkippingReplies(exchange(&batch, with: [])) }
+            batch.append(Reply.request(["DEL", key]))
+        }
+        _ = try server.sendSkippingReplies(batch)
+    }
+
     // Waiting
 
     /// Waits until every writable node has acknowledged a write, and every node is in contact with a leader and has caught up.
@@ -153,7 +182,8 @@ package final class Cluster {
         }
     }
 
-    private func waitForWrite(through endpoint: Endpoint) throws {
+    /// Waits until each of the driver's `readyKeys` has been written through this endpoint.
+    func waitForWrite(through endpoint: Endpoint) throws {
         let secondsMax = 60.0
         var silence: Deadline? = Deadline(10)
         var refusal = ""
@@ -174,27 +204,20 @@ package final class Cluster {
 
     private func write(through endpoint: Endpoint) throws {
         let server = try Server(endpoint, driver.wireProtocol, timeout: 2 + 4 * driver.longestRoundTrip)
-        try server.set("a-ready", "1")
+        try server.set(driver.readyKeys[0], "1")
         // Also wait for a replica: after a full copy, it acknowledges no sync until it has rewritten its append-only file.
-        if let wait = driver.replicaWait { try server.wait(wait) } else { try server.set("b-ready", "1") }
+        if let wait = driver.replicaWait { return try server.wait(wait) }
+        for key in driver.readyKeys.dropFirst() { try server.set(key, "1") }
     }
 
     func waitUntilCurrent(_ node: Int) throws {
-        try wait("node \(node + 1) to be current", seconds: subcommand == nil ? 300 : 3600) { isCaughtUp(node) }
+        try wait("node \(node + 1) to be current", seconds: subcommand == nil ? 300 : 3600) { driver.isCaughtUp(node) }
     }
 
-    /// Whether a node has everything that the leader had a moment ago.
-    func isCaughtUp(_ node: Int) -> Bool {
-        guard let leader = driver.leader(), let goal = driver.position(leader) else { return false }
-        if node == leader { return true }
-        Clock.sleep(0.02 + driver.longestRoundTrip)
-        return driver.position(node).map { $0 >= goal } ?? false
-    }
-
-    /// The last node that is not the leader, or else the only node.
+    /// The last node that has the watched keys and is not their leader, or else the leader.
     func follower() throws -> Int {
         let leader = try leader()
-        return nodes.last { $0 != leader } ?? leader
+        return driver.nodesWithKeys.last { $0 != leader } ?? leader
     }
 
     func leader() throws -> Int {
@@ -210,6 +233,7 @@ package final class Cluster {
     func wait(_ what: @autoclosure () -> String, seconds: Double = 300, until condition: () throws -> Bool) throws {
         var lastLines: String { nodes.map { Self.lastLine(logPath($0)) }.joined(separator: " | ") }
         let holds = try Deadline(seconds).wait(pollMilliseconds: 5) {
+            try remoteControl?.checkStarts()
             if let subcommand, case .exited(1...)? = subcommand.process.poll() { throw BenchFailure(String(Self.lastLine(subcommand.log))) }
             guard let ended = processes.first(where: { $0.value.poll() != nil }) else { return try condition() }
             let advice = ended.value.poll() == .exited(0) ? " without an error (a server has to stay in the foreground)" : ""
@@ -218,7 +242,7 @@ package final class Cluster {
         if !holds { throw BenchFailure("\(driver.name): waited \(Text.seconds(seconds)) in vain for \(what()): \(lastLines)") }
     }
 
-    private static func lastLine(_ path: String) -> Substring { text(ofFile: path).split(separator: "\n").last ?? "no output" }
+    static func lastLine(_ path: String) -> Substring { text(ofFile: path).split(separator: "\n").last ?? "no output" }
 
     // Measuring
 

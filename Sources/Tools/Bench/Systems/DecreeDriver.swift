@@ -1,6 +1,7 @@
 import Foundation
+import DecreeProcesses
 
-/// Drives a cluster of Decree nodes, spread over three datacenters.
+/// Drives a cluster of Decree nodes.
 struct DecreeDriver: SystemDriver {
     /// The fields of `DECREE STATUS` that benchmarks use.
     struct Status: Decodable {
@@ -18,18 +19,30 @@ struct DecreeDriver: SystemDriver {
         struct Fetching: Decodable {}
         struct Transport: Decodable { let streamBytesReceived, datagramBytesReceived: Double }
 
+        struct Map: Decodable { let identity: String? }
+
+        struct Start: Decodable {
+            let phase: String?
+            let phases: [BarChart.Part]
+        }
+
+        let node: String
+        let version: String
+        let map: Map?
+        let start: Start?
         let shards: [Shard]
         let transport: Transport
     }
 
-    let name: String = "Decree"
-    let guaranteeNote: String = "A write is synced on two of three nodes before it is answered (Multi-Paxos). Reads are linearizable."
+    var name: String = "Decree"
+    let guaranteeNote: String =
+        "A write is synced on a majority of its replicas before it is answered (Multi-Paxos). Reads are linearizable."
     let recovery: String = "The other nodes elect a new leader. A restarted node fetches the entries that it lacks, or a snapshot."
     let failoverLabel: String? = "timeout 306 ms"
     let mustDetectDamage = true
     /// A node writes its tables at this interval.
     let writeDeferralSeconds: Double = 5
-    let program: String
+    var program: String
     /// The first client port. The peer ports start at least 10 above it.
     var port: Int
     var nodeCount: Int = 3
@@ -43,7 +56,26 @@ struct DecreeDriver: SystemDriver {
     /// The round trips between nodes 1 and 2, 1 and 3, 2 and 3, in milliseconds. If there are any, a relay has to serve `relayLinks`.
     var roundTrips: [Double] = []
 
-    var endpoints: [Endpoint] { (0..<nodeCount).map { Endpoint(port: port + $0) } }
+    /// The nodes' datacenters, as YAML. The list repeats if it is shorter than the nodes.
+    var datacenters: [String] = ["Datacenter1", "Datacenter2", "Datacenter3"]
+    /// The shards of a user's layout that get keys. Empty for the benchmark's own layouts.
+    var loadedShards: [LoadedShard] = []
+    var remoteNodes: RemoteNodes?
+
+    var endpoints: [Endpoint] { remoteNodes?.endpoints ?? (0..<nodeCount).map { Endpoint(port: port + $0) } }
+    var productName: String? { remoteNodes == nil ? name : nil }
+    var keyPrefixes: [String] { loadedShards.isEmpty ? ["a"] : loadedShards.map(\.keyPrefix) }
+    var readyKeys: [String] { (loadedShards.isEmpty ? ["a", "b"] : keyPrefixes).map { $0 + "-ready" } }
+    var nodesWithKeys: [Int] { loadedShards.first?.nodes ?? Array(endpoints.indices) }
+    private var watchedShard: String { loadedShards.first?.name ?? "shard1" }
+
+    /// Returns a copy whose keys no earlier trial has used. A running cluster is not emptied between trials.
+    func withFreshKeys() -> DecreeDriver {
+        var driver = self
+        let tag = String(UInt32.random(in: 1 << 28 ... .max), radix: 16)
+        for index in loadedShards.indices { driver.loadedShards[index].keyPrefix += tag + "-" }
+        return driver
+    }
     func peerPort(_ node: Int) -> Int { port + max(10, nodeCount) + node }
 
     var longestRoundTrip: Double { (roundTrips.max() ?? 0) / 1000 }
@@ -69,13 +101,13 @@ struct DecreeDriver: SystemDriver {
 
     /// Writes a cluster file for each node, since behind a relay each node reaches its peers at different ports.
     func prepare(_ directory: String) throws {
-        for node in 0..<nodeCount { try writeClusterFile(for: node, to: "\(directory)/cluster\(node + 1).yaml") }
+        for node in 0..<nodeCount where remoteNodes == nil { try writeClusterFile(for: node, to: "\(directory)/cluster\(node + 1).yaml") }
     }
 
     func writeClusterFile(for reader: Int, to path: String) throws {
         let nodes = endpoints.enumerated().map { node, client in
             let peer = Endpoint(port: link(from: reader, to: node)?.port ?? peerPort(node))
-            let fields = "{ datacenter: Datacenter\(node % 3 + 1), peer: \(peer), client: \(client) }"
+            let fields = "{ datacenter: \(datacenters[node % datacenters.count]), peer: \(peer), client: \(client) }"
             return "  dc\(node + 1): \(removedNodes.contains(node) ? "removed" : fields)\n"
         }
         let shards = shards.enumerated().map { "  shard\($0 + 1): { \($1) }\n" }
@@ -92,7 +124,7 @@ struct DecreeDriver: SystemDriver {
             + ["--node", "dc\(node + 1)", "--data", "\(directory)/data\(node + 1)"]
     }
 
-    func leader() -> Int? { leader(of: "shard1") }
+    func leader() -> Int? { leader(of: watchedShard) }
 
     func leader(of shard: String) -> Int? {
         endpoints.indices.first { status($0)?.shards.contains { $0.name == shard && $0.role == "leader" } ?? false }
@@ -107,8 +139,29 @@ struct DecreeDriver: SystemDriver {
     }
 
     func position(_ node: Int) -> UInt64? {
-        guard let shard = status(node)?.shards.first(where: { $0.name == "shard1" }), shard.fetching == nil else { return nil }
+        guard let shard = status(node)?.shards.first(where: { $0.name == watchedShard }), shard.fetching == nil else { return nil }
         return ["leader", "follower", "learner"].contains(shard.role) ? shard.appliedUpTo : nil
+    }
+
+    func isCaughtUp(_ node: Int) -> Bool {
+        guard !loadedShards.isEmpty else { return hasReachedLeadersPosition(node) }
+        let leaders = endpoints.indices.compactMap(status).flatMap(\.shards).filter { $0.role == "leader" }
+        let goals = Dictionary(leaders.map { ($0.name, $0.appliedUpTo) }, uniquingKeysWith: max)
+        Clock.sleep(0.02)
+        guard let replicas = status(node)?.shards else { return false }
+        return loadedShards.filter { $0.nodes.contains(node) }.allSatisfy { shard in
+            guard let own = replicas.first(where: { $0.name == shard.name }), let goal = goals[shard.name] else { return false }
+            return ["leader", "follower"].contains(own.role) && own.fetching == nil && own.appliedUpTo >= goal
+        }
+    }
+
+    func startPhases(_ node: Int) -> [BarChart.Part]? {
+        var start: Status.Start?
+        _ = Deadline(5).wait(pollMilliseconds: 20) {
+            start = status(node)?.start
+            return start?.phase == nil
+        }
+        return start?.phase == nil ? start?.phases : nil
     }
 
     func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {

@@ -28,6 +28,21 @@ package protocol SystemDriver: Sendable {
     /// A description, for reports, of how the system recovers after a server is killed.
     var recovery: String { get }
 
+    /// Whether `--limit` and `--baseline` judge the system. False for the systems that the benchmark only compares with.
+    var isGated: Bool { get }
+    /// The prefixes of a load's keys, one for each shard. Scenarios watch the shard of the first.
+    var keyPrefixes: [String] { get }
+    /// The keys that are written to see whether the system takes writes.
+    var readyKeys: [String] { get }
+    /// The nodes that have the keys of the watched shard.
+    var nodesWithKeys: [Int] { get }
+    /// Nil unless the system is a running cluster, which the benchmark has not started.
+    var remoteNodes: RemoteNodes? { get }
+
+    /// Whether a node has everything that the leader had a moment ago.
+    func isCaughtUp(_ node: Int) -> Bool
+    /// The phases of a node's latest start. Nil if the system does not report them, or that start is not over.
+    func startPhases(_ node: Int) -> [BarChart.Part]?
     /// Creates files that a node needs before its first start.
     func prepare(_ directory: String) throws
     func command(_ node: Int, _ directory: String) -> [String]
@@ -50,6 +65,29 @@ extension SystemDriver {
     var longestRoundTrip: Double { 0 }
     var writeDeferralSeconds: Double { 0 }
     var writableEndpoints: [Endpoint] { supportsFailover ? endpoints : [endpoints[0]] }
+
+    var isGated: Bool { mustDetectDamage && isDurable }
+    var keyPrefixes: [String] { ["a"] }
+    var readyKeys: [String] { ["a-ready", "b-ready"] }
+    var nodesWithKeys: [Int] { Array(endpoints.indices) }
+    var remoteNodes: RemoteNodes? { nil }
+
+    func isCaughtUp(_ node: Int) -> Bool { hasReachedLeadersPosition(node) }
+
+    func hasReachedLeadersPosition(_ node: Int) -> Bool {
+        guard let leader = leader(), let goal = position(leader) else { return false }
+        if node == leader { return true }
+        Clock.sleep(0.02 + longestRoundTrip)
+        return position(node).map { $0 >= goal } ?? false
+    }
+
+    func startPhases(_ node: Int) -> [BarChart.Part]? { nil }
+
+    /// The keys of a load, spread over these prefixes.
+    func keySpace(count: Int, prefixes: [String]) throws(BenchFailure) -> KeySpace {
+        let longest = prefixes.map(\.utf8.count).max() ?? 0
+        return try KeySpace(count: count, size: max(16, longest + 12), prefixes: prefixes.map { KeySpace.Prefix($0) })
+    }
 
     func prepare(_ directory: String) throws {}
 

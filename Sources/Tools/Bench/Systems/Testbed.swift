@@ -13,6 +13,9 @@ package struct Testbed {
     /// Called with the report so far after each measurement, so that an interrupted benchmark keeps its figures.
     package var save: (FindingReport) -> Void
 
+    /// Turns the address of a running node into an endpoint, with the user's login and TLS.
+    package var reach: (String) throws -> Endpoint = { try Endpoint($0) }
+
     package init(
         program: String, directory: String, syncDelay: SyncDelay? = nil, say: @escaping @Sendable (String) -> Void,
         save: @escaping (FindingReport) -> Void = { _ in }
@@ -79,8 +82,9 @@ package struct Testbed {
         return [delay, memory].compactMap(\.self)
     }
 
-    static func subtitle(rounds: Int) -> String {
-        "\(ProcessInfo.processInfo.activeProcessorCount) processors, all servers and clients on one machine, every write synced before it is "
+    static func subtitle(rounds: Int, isRemote: Bool = false) -> String {
+        let local = "\(ProcessInfo.processInfo.activeProcessorCount) processors, all servers and clients on one machine"
+        return "\(isRemote ? "A running cluster" : local), every write synced before it is "
             + "answered; \(rounds == 1 ? "one round" : "medians of \(rounds) rounds")."
     }
 }

@@ -83,14 +83,14 @@ package struct Wan: ParsableArguments {
             elections += try measure(reads, driver, on: testbed, into: &report)
         }
         testbed.record(Measurement(try relay.stop().figures + [Figure("elections", elections)]), "relay", "relay", in: &report)
-        report.chart = WanFigures(report).chart
+        report.charts = [WanFigures(report).chart]
         return report
     }
 
     /// Runs the loads on a new cluster. Returns the number of elections during them.
     private func measure(_ reads: Reads, _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport) throws -> Int {
         let cluster = try testbed.start(driver)
-        defer { cluster.kill(cluster.nodes) }
+        defer { try? cluster.kill(cluster.nodes) }
         try cluster.wait("the preferred leaders", seconds: 60) { driver.leader(of: "shard1") == 0 && driver.leader(of: "shard2") == 1 }
         testbed.say("three datacenters serve with reads: \(reads); shards are led by dc1 and dc2")
         let rounds = driver.promisedRounds()

@@ -46,10 +46,9 @@ package enum Dialect {
 
     /// The first bytes on each connection, and the number of replies to them.
     var greeting: (bytes: [UInt8], replyCount: Int) {
-        switch self {
-        case .redis(let dialect): dialect.isReadOnly ? (Reply.request(["READONLY"]), 1) : ([], 0)
-        case .etcd: ([], 0)
-        }
+        guard case .redis(let dialect) = self else { return ([], 0) }
+        let commands: [[String]] = [dialect.login.map { ["AUTH"] + $0 }, dialect.isReadOnly ? ["READONLY"] : nil].compactMap(\.self)
+        return (commands.flatMap { Reply.request($0) }, commands.count)
     }
 
     package func write(_ request: Request, key: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue)

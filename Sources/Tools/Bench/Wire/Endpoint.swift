@@ -5,6 +5,8 @@ package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     package let port: Int
     /// If set, connections go through this Unix socket instead of `host` and `port`.
     package var relayPath: String?
+    /// The arguments of `AUTH`, with which each connection begins. Nil if it needs no login.
+    package var login: [String]?
 
     package var description: String { "\(host):\(port)" }
 

@@ -4,7 +4,12 @@ import DecreeRESP
 package struct RedisDialect {
     let isReadOnly: Bool
 
-    package init(isReadOnly: Bool = false) { self.isReadOnly = isReadOnly }
+    let login: [String]?
+
+    package init(isReadOnly: Bool = false, login: [String]? = nil) {
+        self.isReadOnly = isReadOnly
+        self.login = login
+    }
 
     /// Encodes a SET or GET directly into the queue, since `Reply.request` would allocate for each word.
     func write(_ request: Request, _ key: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, into queue: inout ByteQueue) {

@@ -31,10 +31,16 @@ extension ClusterStatus {
         let causes = findings.filter { $0.weight == .failure }.flatMap { [$0.text, $0.advice, ""] }
         let sums = totals.isEmpty ? nil : totals.joined(separator: "; ")
         let lines: [String] =
-            [sums, mapLine, upgradeLine].compactMap(\.self) + findings.filter { $0.weight != .failure }.map { "\($0.text) \($0.advice)" }
+            [sums, mapLine, upgradeLine].compactMap(\.self) + startLines(listsAll: listsAll)
+            + findings.filter { $0.weight != .failure }.map { "\($0.text) \($0.advice)" }
         func joined(_ lines: [String]) -> String { lines.map { PrintableText.line($0) + "\n" }.joined() }
         return joined(causes) + table.text()
             + joined(lines + includingMapAsShard.disputeLines + unreachable + includingMapAsShard.olderCopyLines)
+    }
+
+    /// Each node's start, or without `listsAll` only of the nodes that have replicas left to open.
+    private func startLines(listsAll: Bool) -> [String] {
+        nodes.compactMap { node in node.status?.start.flatMap { listsAll || $0.unopenedCount > 0 ? "\(node.name) \($0.text)" : nil } }
     }
 
     /// A line of advice for each replica that runs from an outdated copy of its directory. A node with many of them gets a single line.

@@ -84,6 +84,9 @@ extension SimulatedReplicas: ShardHostPort {
         if node.createReplica({ () throws(StorageError) in try process.open(shard.ordinal) }) { completion(.opened) }
     }
 
+    /// A simulated replica does not queue behind others.
+    func expediteOpening(_ ordinal: Int, for demand: OpeningOrder.Demand) {}
+
     func canQuarantine(_ shard: ShardDescription) -> Bool { true }
 
     /// Ignores `keepsFiles`, since no simulated operator looks at files that were set aside.

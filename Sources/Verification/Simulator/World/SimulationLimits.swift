@@ -127,6 +127,7 @@ struct SimulationLimits {
         shard.keyMoveElementsPerReadMax = random.pick([256, 1, 3])
         runsInlineWork = random.pick([false, true])
         storage.scrubPassesBeforeIdleTableCloses = random.pick([nil, nil, 1])
+        storage.truncatesIdleWALs = storage.scrubPassesBeforeIdleTableCloses != nil
         storage.closesTableFileAfterStartup = storage.scrubPassesBeforeIdleTableCloses != nil && random.pick([false, true])
     }
 }

@@ -29,6 +29,7 @@ struct TableFile: ~Copyable {
     /// The copy of this file into a snapshot, while one is in flight.
     var snapshotCopier: SnapshotCopier?
     private var scrub = TableScrubber()
+    private var idleWALTruncation = IdleWALTruncation()
     /// The number of consecutive scrub passes (background checks of all pages) during which nothing was written.
     private var scrubPassesWithoutChange = 0
     private var committedSlotAtLastScrub = Slot.none
@@ -46,7 +47,8 @@ struct TableFile: ~Copyable {
     /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not the table that the ledger has
     /// recorded (`expected`); the caller can then rebuild it.
     init(path: String, checksums: PageChecksums, environment: StorageEnvironment, expected: TableState) throws(StorageError) {
-        let connection = try Database.open(path, .table, vfs: environment.throttledWriteVFS, checksums: checksums)
+        let connection = try Database.open(
+            path, .table, vfs: environment.throttledWriteVFS, checksums: checksums, onStep: environment.onOpeningStep)
         let state = try Self.readOrCreateState(connection, expected)
         try self.init(connection, state, checksums, environment: environment)
     }
@@ -155,6 +157,17 @@ struct TableFile: ~Copyable {
         }
         committedSlotAtLastScrub = committedUpTo
         return [1, 8, 64, 512][min(scrubPassesWithoutChange, 3)]
+    }
+
+    /// Empties the write-ahead log of an idle table. Returns the slot up to which the table is now durable, or nil if that has not advanced.
+    mutating func truncateWALIfIdle(afterScrubIntervals intervals: Int64) throws(StorageError) -> Slot? {
+        guard idleWALTruncation.isDue(committedUpTo: committedUpTo, after: intervals), pendingBatches.isEmpty, snapshotCopier == nil,
+            connection.walFrameCount >= Database.walFramesWorthTruncating
+        else { return nil }
+        try checkFilesWereNotReplaced()
+        let durable = try checkpoint(isForced: true)
+        if try Database.tryTruncateWAL(connection) { idleWALTruncation.truncatedUpTo = committedUpTo }
+        return durable
     }
 
     /// If the table is idle, empties its write-ahead log and returns what is needed to reopen the file after closing. Returns nil if the

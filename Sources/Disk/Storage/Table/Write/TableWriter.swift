@@ -281,6 +281,9 @@ final class TableWriter: Sendable {
             guard let self, !file.isClosing else { return }
             let pause = file.perform { (file) throws(StorageError) in
                 try fitPageCacheToMemoryShare(of: &file)
+                if environment.limits.truncatesIdleWALs, let slot = try file.truncateWALIfIdle(afterScrubIntervals: intervals) {
+                    handlers.onCompletion(.tableDurable(upTo: slot))
+                }
                 return try file.scrubStepReturningDelayFactor()
             }
             guard let pause else { return }
