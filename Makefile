@@ -2,6 +2,9 @@
 
 SWIFT ?= swift
 BUILD = scripts/swift-build
+# The folder of the optimized build. In another one than that of the tests, both can be built at the same time.
+OPTIMIZED ?= .build
+BUILD_OPTIMIZED = $(BUILD) release --scratch-path $(OPTIMIZED)
 TEST = scripts/run-tests
 # Gives the tests the program of the last release.
 WITH_RELEASED = program=$$(scripts/released-program $(RELEASED)) && env $${program:+"DECREE_RELEASED=$$program"}
@@ -34,13 +37,13 @@ COUNTS ?= check
 FORMATTED = Package.swift Sources Tests Benchmarks
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall package test-package demo test-program test test-long test-sqlite test-upgrade test-past test-damage soak second-opinion simulator simulate fuzz explore mutants verify fix bench bench-recovery bench-docs bench-counts clean dependencies
+.PHONY: help build install uninstall package test-package demo test-program test test-long test-sqlite test-upgrade test-past test-damage soak second-opinion released-program simulator counter simulate fuzz explore mutants verify fix bench bench-recovery bench-docs bench-counts clean dependencies
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: dependencies ## build the decree program into .build/release/decree (options: DECREE_CACHE=DIR, DEBUG_INFO=dwarf)
-	$(BUILD) release --product decree
+	$(BUILD_OPTIMIZED) --product decree
 
 install: ## install the program with its manual, completions and service (options: PREFIX=/usr/local DESTDIR=/)
 	@[ -x .build/release/decree ] || $(MAKE) build
@@ -74,7 +77,7 @@ test: test-program ## run the quick tests of every kind (options: ONLY=LedgerTes
 
 # The tests of clusters mostly wait, so two of them share a core.
 test-long: test-program build simulator ## run the long tests, the upgrade, and all tests of clusters, on the optimized programs
-	$(WITH_RELEASED) DECREE_EXECUTABLE="$(CURDIR)/.build/release/decree" DECREE_SIMULATOR="$(CURDIR)/.build/release/decree-simulate" \
+	$(WITH_RELEASED) DECREE_EXECUTABLE="$(abspath $(OPTIMIZED))/release/decree" DECREE_SIMULATOR="$(abspath $(OPTIMIZED))/release/decree-simulate" \
 		$(TEST) --long --jobs $$((2 * $$(nproc)))
 
 test-sqlite: test-program ## run the tests of the files on other versions of SQLite (options: SQLITES="folders with a libsqlite3.so.0")
@@ -100,18 +103,21 @@ test-damage: test-program ## damage a running node's files in every listed way, 
 second-opinion: test-program ## send random commands to real nodes and to Redis, and compare (options: MINUTES=60)
 	DECREE_NO_SKIPS=1 DECREE_SEED=$(SEED) DECREE_MINUTES=$(MINUTES) $(TEST) --minutes 0 ClusterTests/secondOpinion
 
+released-program: dependencies
+	@scripts/released-program $(RELEASED)
+
 simulator: dependencies
-	$(BUILD) release --product decree-simulate
+	$(BUILD_OPTIMIZED) --product decree-simulate
 
 simulate: simulator ## run whole clusters over simulated disks on fresh seeds (options: MINUTES=60)
-	.build/release/decree-simulate --minutes $(MINUTES)
+	$(OPTIMIZED)/release/decree-simulate --minutes $(MINUTES)
 
 fuzz: test-program ## feed the parsers random and changed input from fresh seeds (options: MINUTES=60)
 	DECREE_FUZZ_MINUTES=$(MINUTES) $(TEST) --jobs 1 --minutes 0 FuzzTests
 
 explore: dependencies ## try everything that can happen to small groups, in every order (options: SCENARIOS="lease handover")
-	$(BUILD) release --product decree-explore
-	.build/release/decree-explore $(SCENARIOS)
+	$(BUILD_OPTIMIZED) --product decree-explore
+	$(OPTIMIZED)/release/decree-explore $(SCENARIOS)
 
 mutants: dependencies ## plant known bugs in a copy, and see that each is found (options: ONLY=name)
 	scripts/mutants $(ONLY)
@@ -128,18 +134,20 @@ fix: ## format all Swift sources in place
 	$(SWIFT) format --in-place --parallel --recursive $(FORMATTED)
 
 bench: build ## measure writes and reads beside Redis, Valkey, Kvrocks and etcd, where they are installed (5 minutes; options: BENCH="--workloads all")
-	.build/release/decree bench compare --html bench.html --json bench.json $(BENCH)
+	$(OPTIMIZED)/release/decree bench compare --html bench.html --json bench.json $(BENCH)
 
 bench-recovery: build ## kill servers under load, and measure what clients see, beside the same systems (over 20 minutes; options: BENCH="--rounds 5")
-	.build/release/decree bench recovery --html bench-recovery.html --json bench-recovery.json $(BENCH)
+	$(OPTIMIZED)/release/decree bench recovery --html bench-recovery.html --json bench-recovery.json $(BENCH)
 
 bench-docs: build ## measure all figures and plots of README.md and docs/performance.md, and rewrite them (90 minutes; needs root, Valkey, Kvrocks and etcd)
-	$(BUILD) release --product decree-overview
-	.build/release/decree-overview --program .build/release/decree --docs . --html bench-docs.html --json bench-docs.json $(BENCH)
+	$(BUILD_OPTIMIZED) --product decree-overview
+	$(OPTIMIZED)/release/decree-overview --program $(OPTIMIZED)/release/decree --docs . --html bench-docs.html --json bench-docs.json $(BENCH)
 
-bench-counts: dependencies ## count what a command allocates, writes and syncs, and hold it against Benchmarks/thresholds.txt (options: COUNTS=update)
-	$(BUILD) release --product decree-counts
-	.build/release/decree-counts $(COUNTS) Benchmarks/thresholds.txt
+counter: dependencies
+	$(BUILD_OPTIMIZED) --product decree-counts
+
+bench-counts: counter ## count what a command allocates, writes and syncs, and hold it against Benchmarks/thresholds.txt (options: COUNTS=update)
+	$(OPTIMIZED)/release/decree-counts $(COUNTS) Benchmarks/thresholds.txt
 
 clean: ## remove what was built (never data: a demo's directory stays)
 	$(SWIFT) package clean
