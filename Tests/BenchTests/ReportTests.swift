@@ -13,15 +13,15 @@ struct ReportTests {
     @Test("Times in the unit that fits", arguments: [(85.3, "85.3 µs"), (12_400, "12.4 ms"), (3_010_000, "3.01 s")] as [(Double, String)])
     func durationsUseFittingUnit(microseconds: Double, text: String) { #expect(Text.duration(microseconds) == text) }
 
-    @Test("A table shows medians of the rounds, the worst time beside it, and sums of what is counted")
+    @Test("One table shows medians of the rounds with the worst time, and another the sums of what is counted")
     func tableShowsMediansWorstTimeAndSummedCounts() {
         var report = emptyReport()
         for (round, outage) in zip(1...3, [0.1, 0.3, 0.2]) {
             let figures = [Figure("outage", outage, .seconds), Figure("lost", Double(round), .count), Figure("share", outage, .ratio)]
             report.add(Measurement(figures, errors: ["BUSY": round]), "leader", "A", round: round)
         }
-        let words = report.text.split(separator: "\n").last?.split(separator: " ").joined(separator: " ")
-        #expect(words == "A 200 ms (worst 300 ms) 6 0.20 BUSY 6")
+        let lines = report.text.split(separator: "\n").suffix(4).map { $0.split(separator: " ").joined(separator: " ") }
+        #expect(lines == ["medians outage share", "A 200 ms (worst 300 ms) 0.20", "sums of all rounds lost errors", "A 6 BUSY 6"])
     }
 
     @Test("Systems and variants keep their order, each in its row")

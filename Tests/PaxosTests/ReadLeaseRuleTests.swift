@@ -183,6 +183,9 @@ import Testing
         var fixture = try Fixture.steady(reads: .quorum)
         fixture.step(n1, .readModeChanged(.everywhere))
         #expect(fixture.readers.isEmpty)
+        // The first request for a lease makes the followers record their grants, and the second gets them.
+        try fixture.beat(n1, times: 1)
+        #expect(fixture.readers.isEmpty)
         try fixture.beat(n1, times: 1)
         #expect(fixture.readers == [n1])
     }

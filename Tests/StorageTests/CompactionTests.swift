@@ -94,7 +94,7 @@ import Testing
     }
 
     @Test func oversizedLogIsCompactedDespiteASlowFollower() throws {
-        let replicas = Replicas(limits: Self.limits(bytes: 200_000))
+        let replicas = Replicas(limits: Self.limits(bytes: 208_000))
         let replica = try replicas.open(recorder)
         let value = String(repeating: "x", count: 10_000)
         replica.ledger.commit(
@@ -107,7 +107,7 @@ import Testing
                 try shell(
                     replicas.ledgerPath, "SELECT (p.page_count - f.freelist_count) * 4096 FROM pragma_page_count p, pragma_freelist_count f"
                 )))
-        #expect(used <= 200_000 && used > 100_000)
+        #expect(used <= 208_000 && used > 100_000)
         #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to BETWEEN 22 AND 32 FROM acceptor") == "1")
     }
 

@@ -293,7 +293,7 @@ import Testing
         #expect(read(second, 101, 2100)?.count == 2000)
         second.close()
         #expect(replicas.ledgerFindings.map(\.severity) == [.intact])
-        #expect(try sql("PRAGMA integrity_check; PRAGMA user_version") == "ok\n16")
+        #expect(try sql("PRAGMA integrity_check; PRAGMA user_version") == "ok\n17")
     }
 
     /// The upgrade must not give a valid checksum to a promise that was changed before.

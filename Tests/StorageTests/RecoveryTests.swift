@@ -267,10 +267,10 @@ import Testing
 
     @Test func newerSchemaVersionIsRefused() throws {
         try fill(through: 3, applied: 3)
-        _ = try shell(replicas.ledgerPath, "PRAGMA user_version = 17; INSERT INTO migrations VALUES (17, 'V0017_x', '', '', '0.9.0')")
+        _ = try shell(replicas.ledgerPath, "PRAGMA user_version = 18; INSERT INTO migrations VALUES (18, 'V0018_x', '', '', '0.9.0')")
         let error = #expect(throws: StorageError.self) { _ = try replicas.open() }
         #expect(error?.kind == .newerVersion)
-        #expect(error?.description.contains("schema version 17, this decree knows versions up to 16") == true)
+        #expect(error?.description.contains("schema version 18, this decree knows versions up to 17") == true)
         #expect(error?.description.hasSuffix("start decree 0.9.0 or newer on it") == true)
     }
 
