@@ -37,6 +37,18 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(3))) func backupRightAfterAStartWaitsForUnopenedReplicas() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: Self.manyShards)) { cluster in
+            let node = cluster.nodes[0]
+            try cluster.startAll()
+            cluster.insist("SET", "k33", "1")
+            cluster.kill([node])
+            try cluster.start(node)
+            cluster.expect(Deadline(30).wait(pollMilliseconds: 1) { cluster.status(node) != nil }, cluster.lastLines(node))
+            try cluster.succeed("backup", "--endpoint", "\(node.client)", "--out", cluster.directory + "/backup")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3))) func nodeWithManyShardsStillRefusesAFileThatWouldHideAKey() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.manyShards)) { cluster in
             let node = cluster.nodes[0]

@@ -15,6 +15,7 @@ extension Cluster {
         case .replacementWanted(let node): "is asked to replace \(node)"
         case .membersWanted(let nodes): "is asked for the members \(nodes)"
         case .hasNoReplica(let node): "hears that \(node) has no replica"
+        case .peerIsOpening(let node): "hears that \(node) opens its replica"
         case .freeSpaceChanged(let hasFreeSpace): hasFreeSpace ? "has room again" : "has no room"
         case .streamClosed(let node): "loses its stream to \(node)"
         case .streamsChanged(let nodes): "has streams with \(nodes)"

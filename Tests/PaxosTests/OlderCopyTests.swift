@@ -60,6 +60,37 @@ private let all: Set<NodeID> = [n1, n2, n3]
         #expect(fixture[n1].rollbackReporter == n2)
     }
 
+    /// Restarts n1 from a copy that lacks a boot which only n3 remembers. n3 is silent for `seconds`, apart from saying that it is opening.
+    private func rollBackBesideOpeningPeer(seconds: Int) throws -> Fixture {
+        var fixture = try makeBench()
+        let copy = fixture.ledgers[0]
+        fixture.restart(n1)
+        try introduce(&fixture, losing: without(n2))
+        fixture.ledgers[0] = copy
+        fixture.restart(n1, aloneFor: .milliseconds(10_000))
+        fixture.restart(n2)
+        for _ in 0..<seconds {
+            for node in [n1, n2] { fixture.step(node, .peerIsOpening(n3)) }
+            fixture.pass(.milliseconds(1_000))
+            for node in [n1, n2] { fixture.tick(node) }
+            try fixture.settle(losing: without(n3))
+        }
+        return fixture
+    }
+
+    @Test func replicaThatOpensLateWaitsForPeerThatIsStillOpening() throws {
+        var fixture = try rollBackBesideOpeningPeer(seconds: 20)
+        #expect(fixture[n1].leads == nil && fixture[n2].leads == nil)
+        fixture.restart(n3)
+        try introduce(&fixture)
+        #expect(fixture[n1].stage == .notMember)
+    }
+
+    @Test func peerThatNeverFinishesOpeningDelaysElectionByAMinuteAtMost() throws {
+        let fixture = try rollBackBesideOpeningPeer(seconds: 70)
+        #expect(fixture[n1].leads != nil || fixture[n2].leads != nil)
+    }
+
     /// Otherwise its node would refuse all newer commands until the replica is replaced.
     @Test func replicaRolledBackToBeforeUpgradeLearnsCurrentFeatureLevel() throws {
         var fixture = try makeBench()

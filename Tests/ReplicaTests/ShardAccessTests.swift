@@ -312,6 +312,21 @@ private final class RemoteNode: NetworkPort, TimingPort {
         node.shard.received(Envelope(from: identity, to: own, configuration: 0, message: .introduction(introduction)))
         node.shard.received(.query(token: 3, .count), from: n3)
         #expect(node.takeSent().map(\.message) == [.noReplica, .queryRefused(token: 3, .notLeader(nil))])
+        node.shard.received(Envelope(from: identity, to: own, configuration: 0, message: .introduction(introduction)), isOpening: true)
+        #expect(node.takeSent().map(\.message) == [.replicaIsOpening])
+    }
+
+    @Test func keyspaceEventsOfOtherNodesAreDroppedWhileAReplicaIsExpected() throws {
+        let node = try RemoteNode()
+        let change = KeyChanges([KeyChange(key: [1], events: [.string("set")])])
+        node.shard.setKeyChangeReporting(true)
+        node.run(for: .milliseconds(10))
+        node.shard.received(.changes(number: 70, KeyChanges()), from: n2)
+        node.shard.expectsReplica = true
+        node.shard.received(.changes(number: 71, change), from: n2)
+        node.shard.expectsReplica = false
+        node.shard.received(.changes(number: 72, change), from: n2)
+        #expect(node.changes == [nil, change.withoutKeyspaceEvents, change])
     }
 
     @Test func keyChangeSubscriptionDeliversRemoteChangesAndReportsGaps() throws {

@@ -152,7 +152,8 @@ struct MessageMaker {
             .answer(token: word(), .value(nil)), .answerTooLarge(token: word(), byteCount: number()),
             .queryRefused(token: word(), .busy), .queryRefused(token: word(), .diskFull), .snapshotUnavailable, .snapshotInProgress,
             .tableHash(slot: number(), hash: word(), isCopy: coin() && version > WireVersion.first), .rowsHashWanted(slot: number()),
-            .rowsHash(slot: number(), hash: word(), isCopy: coin()), .noReplica, .leads, .changesWanted,
+            .rowsHash(slot: number(), hash: word(), isCopy: coin()), .noReplica, version > 5 ? .replicaIsOpening : .noReplica, .leads,
+            .changesWanted,
             .waiting(session: session, sequence: word()), .level(level().rawValue),
             .changes(number: word(), nil), .changes(number: word(), KeyChanges(isFlushed: coin())),
             .changes(

@@ -221,6 +221,7 @@ package final class ShardServer: CommandExecutor {
         case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes:
             shardClient.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
+        case .replicaIsOpening: replica.step(.peerIsOpening(node))
         case .leads: break
         case .changesWanted: keyChangeReporting.subscribe(node, readingFrom: self)
         case .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .snapshotInProgress, .rowsHash:

@@ -35,6 +35,8 @@ package enum ServiceMessage: Hashable, Sendable {
     case rowsHash(slot: UInt64, hash: UInt64, isCopy: Bool)
     /// The sender has no replica of the shard. Sent in reply to a replica's introduction.
     case noReplica
+    /// The sender has yet to open its replica after its start. Sent in reply to a replica's introduction.
+    case replicaIsOpening
     /// Tells a node without a replica that the sender now leads the shard. Replicas learn that from heartbeats.
     case leads
     /// Subscribes the sender, for a limited time, to the key changes of a member of the group.
@@ -74,11 +76,11 @@ extension ServiceMessage {
         }
     }
 
-    /// Whether the message needs a field that the first wire version lacks. A query needs its `connection`, or it would be ordered with all
+    /// Whether the first wire version lacks the message or a field of it. A query needs its `connection`, or it would be ordered with all
     /// other clients' queries. A snapshot request needs its sender's feature level, or it might be refused.
     package var needsNegotiatedVersion: Bool {
         switch self {
-        case .query, .snapshotWanted: true
+        case .query, .snapshotWanted, .replicaIsOpening: true
         default: false
         }
     }

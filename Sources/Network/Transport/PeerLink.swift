@@ -117,6 +117,7 @@ final class PeerLink {
         guard body.needsNegotiatedVersion ? codec.hasNegotiatedVersion(of: peer) : isAdmitted else {
             return holdUntilHello(.service(body, shard))
         }
+        guard body.exists(in: codec.version(for: peer)) else { return }
         // Hold the message if the peer may belong to a former cluster, since it would answer from old data. Messages for the shard map are
         // sent anyway: this node learns from the map which identity to compare.
         guard shard == ClusterDescription.mapID || !codec.mayBeOfOtherCluster(peer) else { return holdUntilHello(.service(body, shard)) }

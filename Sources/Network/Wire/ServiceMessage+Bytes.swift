@@ -19,6 +19,7 @@ import NIOCore
 ///     logStartWanted       the same from a witness; it exists from version 4 on
 ///     snapshotChunk        slot u64, bytes of the whole u64, hash of the whole u64, offset u64, then the chunk to the section's end
 ///     snapshotUnavailable, snapshotInProgress   nothing
+///     replicaIsOpening     nothing; it exists from version 6 on
 ///     tableHash            slot u64, hash u64, and from version 4 on whether the table is a copy u8
 ///     rowsHashWanted       slot u64; like rowsHash, it exists from version 4 on
 ///     rowsHash             slot u64, hash u64, whether the table is a copy u8
@@ -49,6 +50,7 @@ enum ServiceMessageKind: UInt8 {
     case waiting = 50
     case level = 51
     case snapshotInProgress = 52
+    case replicaIsOpening = 53
 }
 
 extension ServiceMessage {
@@ -71,11 +73,15 @@ extension ServiceMessage {
         case .rowsHashWanted: .rowsHashWanted
         case .rowsHash: .rowsHash
         case .noReplica: .noReplica
+        case .replicaIsOpening: .replicaIsOpening
         case .leads: .leads
         case .changesWanted: .changesWanted
         case .changes: .changes
         }
     }
+
+    /// Whether a peer that speaks this wire version knows the message. It would close a stream that brings any other.
+    package func exists(in version: UInt8) -> Bool { kind != .replicaIsOpening || version >= WireVersion.withRounds }
 
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         switch self {
@@ -110,7 +116,7 @@ extension ServiceMessage {
         case .snapshotChunk(let chunk):
             bytes.writeMultipleIntegers(chunk.slot, chunk.byteCount, chunk.hash, chunk.offset, endianness: .little)
             bytes.writeBytes(chunk.bytes)
-        case .snapshotUnavailable, .snapshotInProgress, .noReplica, .leads, .changesWanted: break
+        case .snapshotUnavailable, .snapshotInProgress, .noReplica, .replicaIsOpening, .leads, .changesWanted: break
         case .changes(let number, let changes):
             bytes.writeLittleEndian(number)
             if let changes { bytes.writeBytes(changes.bytes) }
@@ -171,6 +177,7 @@ extension ServiceMessage {
         case .rowsHash: self = .rowsHash(slot: try reader.number(), hash: try reader.integer(), isCopy: try reader.flag())
         case .answerTooLarge: self = .answerTooLarge(token: try reader.integer(), byteCount: try reader.integer())
         case .noReplica: self = .noReplica
+        case .replicaIsOpening: self = .replicaIsOpening
         case .leads: self = .leads
         case .changesWanted: self = .changesWanted
         case .changes:

@@ -297,6 +297,11 @@ package struct ClusterDiagnosis {
                     .failure, "\(name(node)) has stopped its damaged \(replica) of \(names).",
                     "If other nodes serve it, run decree replace --endpoint HOST:PORT --node \(status.nodes[node].name). Otherwise stop that node first. \(reason)"
                 )
+            case .checkingTable(let node, StatusDocument.Start.unopenedText?, let stopsShard):
+                (
+                    stopsShard ? .failure : .warning, "\(name(node)) has yet to open its \(replica) of \(names).",
+                    "Wait: it has just started."
+                )
             case .checkingTable(let node, let progress, let stopsShard):
                 (
                     stopsShard ? .failure : .warning, "\(name(node)) checks its \(replica) of \(names)\(progress.map { ": \($0)" } ?? "").",

@@ -18,6 +18,8 @@ extension StatusDocument {
         package var progress: String?
         /// How many replicas have yet to be opened.
         package var unopenedCount: Int
+        /// The `checkProgress` of such a replica.
+        package static let unopenedText: String = "it has yet to be opened after the start"
         package var phases: [Phase]
 
         package init(phase: StartPhase?, progress: String?, unopenedCount: Int, seconds: (StartPhase) -> Double) {

@@ -26,7 +26,7 @@ package struct Group: Hashable, Sendable {
     // Membership.
     var bootstrap: Bootstrap
     var peers: KnownPeers
-    let handshake: Handshake
+    var handshake: Handshake
     /// When the bootstrap or the handshake sends its next introductions.
     var nextIntroductionAt = Instant.zero
     var membershipRequest: MembershipRequest?
@@ -83,13 +83,14 @@ package struct Group: Hashable, Sendable {
         let isPreferred = preferredLeader.map { $0 == state.identity.node }
         // On a directory's first start there was no earlier process, so nothing has to be waited for.
         let isRestart = identity.boot.count > 1
-        let longestGrantEndsAt = earlierProcessesEndedBy + (isRestart ? settings.grantDuration(for: settings.lease) : .zero)
+        let longestGrant = isRestart ? settings.grantDuration(for: settings.lease) : .zero
         electionTimer = ElectionTimer(
             earlierProcessesEndedBy: earlierProcessesEndedBy, isRestartWithoutGrants: isRestart && !state.mayHaveGranted,
             isPreferred: isPreferred, random: random, settings, at: now)
-        grantedLease = LeaseGrant(startupGuardEndsAt: state.mayHaveGranted ? longestGrantEndsAt : earlierProcessesEndedBy)
+        grantedLease = LeaseGrant(startupGuardEndsAt: earlierProcessesEndedBy + (state.mayHaveGranted ? longestGrant : .zero))
         grantRecord = state.mayHaveGranted ? .durable : .absent
-        handshake = Handshake(state: state, timesOutAt: longestGrantEndsAt)
+        // The timeout counts from now, since a replica that opens late has had no chance to ask its peers before.
+        handshake = Handshake(state: state, timesOutAt: now + longestGrant)
         for open in chosen.activeConfigurations { peers.addPeers(open.configuration) }
         if appliedUpTo < chosenUpTo { catchUp.awaitSnapshot(atLeast: max(state.compactedUpTo, appliedUpTo.next), at: now) }
     }
@@ -117,6 +118,7 @@ package struct Group: Hashable, Sendable {
         case .replacementWanted(let node): output.notices.append(.replacement(of: node, proposeReplacement(of: node, now, &output)))
         case .membersWanted(let nodes): requestMembershipChange(nodes, now, &output)
         case .hasNoReplica(let node): handleNodeWithoutReplica(node, now, &output)
+        case .peerIsOpening(let node): if peers[node]?.hasAnsweredHandshake == false { handshake.extend(at: now) }
         case .freeSpaceChanged(let hasFreeSpace): self.hasFreeSpace = hasFreeSpace
         case .streamsChanged(let nodes): connectedPeers = nodes
         case .streamClosed(let node): recordClosedStream(to: node, now)

@@ -21,6 +21,8 @@ package enum Input: Hashable, Sendable {
     /// Asks the leader to change the group's members to these nodes, one change at a time. Ascending.
     case membersWanted([NodeID])
     case hasNoReplica(NodeID)
+    /// This node is running, and has yet to open its replica after its start.
+    case peerIsOpening(NodeID)
     /// The disk's free space has fallen below its reserve, or risen above it again.
     case freeSpaceChanged(hasFreeSpace: Bool)
     /// The set of peers with a two-way stream to this node has changed.

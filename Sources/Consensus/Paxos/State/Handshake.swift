@@ -7,12 +7,19 @@ struct Handshake: Hashable, Sendable {
     private let boot: Boot
     /// This replica's process starts (boots), as recorded in its ledger.
     private let recordedBoots: [Boot]
-    /// The handshake stops waiting for silent peers at this moment.
-    private let timesOutAt: Instant
+    /// The handshake stops waiting for silent peers at this moment, unless it is extended.
+    private let firstTimesOutAt: Instant
+    private var timesOutAt: Instant
+
+    /// How long the handshake goes on after a peer has said that it is opening its replica.
+    private static let extensionSpan: TimeSpan = .milliseconds(3_000)
+    /// The limit on all extensions together, so that a peer whose disk hangs can't keep a majority from serving.
+    private static let extensionsMax: TimeSpan = .milliseconds(60_000)
 
     init(state: LedgerState, timesOutAt: Instant) {
         boot = state.identity.boot
         recordedBoots = state.starts
+        firstTimesOutAt = timesOutAt
         self.timesOutAt = timesOutAt
     }
 
@@ -22,7 +29,15 @@ struct Handshake: Hashable, Sendable {
     /// When the handshake times out, or zero once every peer has said what it remembers of this replica.
     func endsAt(with peers: KnownPeers) -> Instant { !isRequired || peers.haveAllAnsweredHandshake ? .zero : timesOutAt }
 
-    func retryInterval(at now: Instant, _ settings: Settings) -> TimeSpan { settings.introductionInterval * (now < timesOutAt ? 1 : 10) }
+    /// Waits longer, since a peer is about to say what it remembers. A handshake that has timed out stays so: the replica may have voted.
+    mutating func extend(at now: Instant) {
+        if now < timesOutAt { timesOutAt = max(timesOutAt, min(now + Self.extensionSpan, firstTimesOutAt + Self.extensionsMax)) }
+    }
+
+    /// A peer that opens its replica later introduces itself then, so it is asked as seldom as a silent one.
+    func retryInterval(at now: Instant, _ settings: Settings) -> TimeSpan {
+        settings.introductionInterval * (now < timesOutAt && timesOutAt == firstTimesOutAt ? 1 : 10)
+    }
 
     /// Returns evidence that this replica's directory was rolled back: a boot, ballot or acknowledgement that the sender remembers, but
     /// that the ledger lacks. Nil if there is none.

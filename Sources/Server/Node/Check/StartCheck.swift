@@ -54,11 +54,15 @@ package struct StartCheck {
         findings += await access.checkNode(node).filter { !findings.contains($0) }
     }
 
-    /// Throws if the node could not listen. Call this before migrating any file, since the previous release refuses migrated files.
-    static func requireFreePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
+    static func requireUseOfInheritedSockets(by node: NodeDescription) throws(ExitFailure) {
         // The peer port is never inherited. Peers would keep connecting to a node that is down.
         let inheritable = [node.client, node.sentinel, node.http].compactMap { $0.map(node.listenAddress) }
         do { try InheritedSockets.requireEachIsUsed(by: inheritable, or: node.socket?.path) } catch { throw .configuration("\(error)") }
+    }
+
+    /// Throws if the node could not listen. Call this before migrating any file, since the previous release refuses migrated files.
+    static func requireFreePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
+        try requireUseOfInheritedSockets(by: node)
         guard PortCheck.problem(of: node, cluster.settings) != nil else { return }
         // A port is in use. Prefer an error about the directory, such as that this node is already running. Check the ports again, since
         // that running process may have exited meanwhile.

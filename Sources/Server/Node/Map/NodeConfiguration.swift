@@ -80,6 +80,7 @@ struct NodeConfiguration: Sendable {
         next.file = (try? ParsedFile(path: path)) ?? file
         next.cluster = try rows.cluster(source: "the map").withAccessSettings(of: next.file.cluster)
         next.node = try MapAdoption.checkTransition(from: cluster, to: next.cluster, at: node)
+        try StartCheck.requireUseOfInheritedSockets(by: next.node)
         if let socket = next.node.socket, socket.path != node.socket?.path, let problem = PortCheck.problem(with: socket) {
             throw .configuration(problem)
         }

@@ -147,7 +147,9 @@ final class StatusSource: NodeStatusProvider {
             document.shards[index].stoppedByDamage = context.storage.closedReplicas.stopReason(of: ordinal)
             guard document.shards[index].stoppedByDamage == nil else { continue }
             document.shards[index].isCheckingTable = true
-            document.shards[index].checkProgress = context.storage.closedReplicas.progress(of: ordinal)
+            let closed = context.storage.closedReplicas
+            document.shards[index].checkProgress =
+                closed.isUnopened(ordinal) ? StatusDocument.Start.unopenedText : closed.progress(of: ordinal)
         }
         document.start = context.start.status
         document.tableFailures = context.storage.rebuildCount

@@ -11,6 +11,7 @@ final class ClosedReplicas: Sendable {
         let path: String?
         /// The reopening's progress, or what blocks it.
         var progress: String?
+        var isUnopened: Bool = false
         var hasRepaired = false
         var lastLogTime: ContinuousClock.Instant?
         /// Set if the replica can't be repaired, and stays closed.
@@ -40,7 +41,12 @@ final class ClosedReplicas: Sendable {
     func add(_ ordinal: Int, table path: String?) { replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: path) } }
 
     func addUnopened(_ ordinal: Int) {
-        replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: nil, progress: "it has yet to be opened after the start") }
+        replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: nil, isUnopened: true) }
+    }
+
+    /// Whether the start has deferred the replica, and nothing has been found wrong with it yet.
+    func isUnopened(_ ordinal: Int) -> Bool {
+        replicasByOrdinal.withLock { $0[ordinal].map { $0.isUnopened && $0.progress == nil } ?? false }
     }
 
     func recordStop(of ordinal: Int, because reason: String) {

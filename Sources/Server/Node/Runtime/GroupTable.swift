@@ -15,6 +15,8 @@ package final class GroupTable {
     var shardAccesses: [ShardAccess?] = []
     /// The groups whose replicas are closed for a table check or rebuild. Some may already be in this state at startup.
     var reopeningOrdinals: Set<Int> = []
+    /// Those of `reopeningOrdinals` that the start has deferred, until their first turn.
+    var unopenedOrdinals: Set<Int> = []
     var onMessageForClosedReplica: (_ ordinal: Int) -> Void = { _ in }
     /// The peers with TCP connections. The transport reports only changes, so this is kept for replicas that are added later.
     package var connectedPeers: [NodeID]?
@@ -48,7 +50,8 @@ package final class GroupTable {
     /// Calls `toServer` if the group has a replica here, and otherwise passes the envelope to its `ShardAccess`.
     package func dispatch(_ envelope: Envelope, _ ordinal: Int, toServer: () -> Void) {
         guard servers[ordinal] == nil else { return toServer() }
-        // Stay silent for a removed or reopening group. If all other nodes answered "no replica", a peer would bootstrap a new group.
+        // Never answer "no replica" for a removed or reopening group. If all other nodes did, a peer would bootstrap a new group.
+        if unopenedOrdinals.contains(ordinal) { shardAccesses[ordinal]?.received(envelope, isOpening: true) }
         if reopeningOrdinals.contains(ordinal) { return onMessageForClosedReplica(ordinal) }
         if !groups.isRemoved(ordinal) { shardAccesses[ordinal]?.received(envelope) }
     }

@@ -34,6 +34,7 @@ final class NodeShards: LoopMember {
         self.members = members
         table = GroupTable(context.groups, loopIndex: loop.index)
         table.reopeningOrdinals = Set(context.storage.closedReplicas.ordinals.filter(table.owns))
+        table.unopenedOrdinals = table.reopeningOrdinals.filter(context.storage.closedReplicas.isUnopened)
         mailbox = context.mailboxes[loop.index]
         roles = context.roles
         members.add(self, on: loop)

@@ -105,6 +105,7 @@ package final class ShardHost {
         let access = port.makeShardAccess(settings: settings(ordinal))
         if !groups.all[ordinal].isMap { access.onKeysChanged = { [weak table] in table?.gateway?.keysChanged($0) } }
         access.onCommandWithoutReplica = { [weak self] in self?.expediteOpening(ordinal, for: .command) }
+        access.expectsReplica = table.reopeningOrdinals.contains(ordinal)
         table.shardAccesses[ordinal] = access
         startServer(ordinal)
         if table.reopeningOrdinals.contains(ordinal), beginReplicaChange(ordinal, { _ in }) { reopenAfterBackoff(ordinal) }
@@ -189,6 +190,7 @@ package final class ShardHost {
     }
 
     private func handleReopenResult(_ ordinal: Int, _ result: ReopeningResult) {
+        table.unopenedOrdinals.remove(ordinal)
         switch result {
         case .opened:
             table.reopeningOrdinals.remove(ordinal)
@@ -197,6 +199,7 @@ package final class ShardHost {
         case .postponed: reopenAfterBackoff(ordinal)
         case .stopped:
             damagedOrdinals.insert(ordinal)
+            table.shardAccesses[ordinal]?.expectsReplica = false
             table.shardAccesses[ordinal]?.hasLostOnlyReplica = cluster.nodes(of: groups.all[ordinal]) == [node]
             finishReplicaChange(ordinal, .done)
         }

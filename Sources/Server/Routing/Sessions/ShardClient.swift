@@ -307,8 +307,7 @@ final class ShardClient {
             let text = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
             if let pending = pendingQueries[token] { pendingQueries.finish(pending, with: .failed(.tooLarge(text))) }
         case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .snapshotInProgress, .tableHash, .rowsHashWanted,
-            .rowsHash, .noReplica,
-            .leads, .level, .changesWanted, .changes:
+            .rowsHash, .noReplica, .replicaIsOpening, .leads, .level, .changesWanted, .changes:
             break
         }
     }

@@ -29,6 +29,9 @@ package final class ShardAccess {
     package private(set) var leader: NodeID?
     /// Whether this node has the shard's only replica, and can't open it because it is damaged. Commands then fail immediately.
     package var hasLostOnlyReplica = false
+    /// Whether a closed replica is going to be opened. The keyspace events that other nodes report are dropped meanwhile: the replica will
+    /// report the same events as it catches up, so subscribers would get them twice.
+    package var expectsReplica: Bool = false
     /// Called with the keys that have changed, while change reports are turned on. The argument is nil if any key may have changed.
     package var onKeysChanged: (KeyChanges?) -> Void = { _ in }
 
@@ -46,7 +49,7 @@ package final class ShardAccess {
             if receiver != node { network.send(message, to: receiver, shard: shard) }
         }
         shardClients.learnLeaderFromStatus(nil)
-        shardClients.onKeysChanged = { [unowned self] in onKeysChanged($0) }
+        shardClients.onKeysChanged = { [unowned self] in onKeysChanged(expectsReplica ? $0?.withoutKeyspaceEvents : $0) }
     }
 
     /// Fails the commands that have no answer when the node stops.
@@ -78,9 +81,7 @@ package final class ShardAccess {
         appliedSlotAtReplicaClose = isReturning ? server.report.appliedUpTo : nil
         serverSendHook.sendThroughServer = nil
         shardClients.learnLeaderFromStatus(nil)
-        // Until the replica is reopened, drop the keyspace events that other nodes report. The reopened replica will report the same events
-        // as it catches up, so subscribers would get them twice.
-        shardClients.onKeysChanged = { [unowned self] in onKeysChanged(isReturning ? $0?.withoutKeyspaceEvents : $0) }
+        expectsReplica = isReturning
         server.close()
         forwardsLocalReadsToLeader = true
         restartKeyChangeReports()
@@ -97,9 +98,10 @@ package final class ShardAccess {
 
     // MARK: Handling messages and timers while this node has no replica
 
-    package func received(_ envelope: Envelope) {
+    /// - Parameter isOpening: the node has a replica, and has yet to open it after its start.
+    package func received(_ envelope: Envelope, isOpening: Bool = false) {
         guard case .introduction(let message) = envelope.message, message.wantsAnswer else { return }
-        network.send(.noReplica, to: envelope.from.node, shard: settings.shard.id)
+        network.send(isOpening ? .replicaIsOpening : .noReplica, to: envelope.from.node, shard: settings.shard.id)
     }
 
     package func received(_ message: ServiceMessage, from node: NodeID) {
@@ -121,7 +123,8 @@ package final class ShardAccess {
             leader = node
             shardClients.received(message, from: node)
         case .refused, .waiting, .level, .queryRefused, .changes: shardClients.received(message, from: node)
-        case .snapshotChunk, .snapshotUnavailable, .snapshotInProgress, .tableHash, .rowsHashWanted, .rowsHash, .noReplica, .changesWanted:
+        case .snapshotChunk, .snapshotUnavailable, .snapshotInProgress, .tableHash, .rowsHashWanted, .rowsHash, .noReplica,
+            .replicaIsOpening, .changesWanted:
             break
         }
         timing.scheduleEndOfIteration()

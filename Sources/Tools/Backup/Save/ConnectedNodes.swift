@@ -13,6 +13,9 @@ final class ConnectedNodes: BackupSource {
     /// How long a node is skipped after a timeout. A hung node would otherwise cost one timeout for each shard.
     private static let skipAfterTimeoutMilliseconds: Int64 = 10_000
 
+    /// How long a backup waits for nodes that open no further replica.
+    private static let openingStallMilliseconds: Int64 = 10_000
+
     /// The address that the operator gave.
     private let endpoint: String
     /// The credentials, with the endpoint set to the node that returned the last status.
@@ -66,7 +69,21 @@ final class ConnectedNodes: BackupSource {
         BackgroundBackupTask(work) { Thread.detachNewThread($0) }
     }
 
+    /// The first call waits while a node that has just started gets on with opening its replicas, since it has no table to offer before.
     func status() throws -> ClusterStatus {
+        guard identity == nil else { return try currentStatus() }
+        var fewestUnopened = Int.max
+        var progressedAt = milliseconds
+        while true {
+            let status = try currentStatus()
+            let unopened = status.nodes.reduce(0) { $0 + ($1.status?.start?.unopenedCount ?? 0) }
+            if unopened < fewestUnopened { (fewestUnopened, progressedAt) = (unopened, milliseconds) }
+            guard unopened > 0, milliseconds < progressedAt + Self.openingStallMilliseconds else { return status }
+            pause()
+        }
+    }
+
+    private func currentStatus() throws -> ClusterStatus {
         let asked = Self.localWallMilliseconds
         let status: ClusterStatus
         isAccessDenied = false

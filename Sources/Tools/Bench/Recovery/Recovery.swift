@@ -92,6 +92,8 @@ package struct Recovery: ParsableArguments {
         let plan = try RecoveryPlan(self, on: testbed)
         let gate = try RecoveryGate(limit: limit, baselinePath: baseline)
         try gate.requireBaseline(of: plan.trials)
+        try require(
+            limit == nil && baseline == nil || plan.scenarios != [.damage], "scenarios: damage has no time for --limit or --baseline")
         for line in plan.omissionNotes { testbed.say(line) }
         if let nodes = plan.drivers.first?.remoteNodes { try remote.requireConsent(to: nodes, scenarios: plan.scenarios, say: testbed.say) }
         try plan.userServer?.requireDataInDirectory(on: testbed)

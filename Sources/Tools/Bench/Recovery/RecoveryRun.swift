@@ -245,6 +245,8 @@ final class RecoveryRun {
                 try cluster.kill([node])
                 Clock.sleep(random.fraction())
                 try cluster.start(node)
+                // A command that starts a node on another host may return early. The next kill must not take a user's majority.
+                if cluster.driver.remoteNodes != nil { try cluster.waitUntilCurrent(node) }
             }
             Clock.sleep(2)
         }

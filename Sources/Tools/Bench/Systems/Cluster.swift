@@ -211,6 +211,9 @@ package final class Cluster {
     }
 
     func waitUntilCurrent(_ node: Int) throws {
+        if remoteControl != nil, !Deadline(10).wait(pollMilliseconds: 5, until: { driver.isCaughtUp(node) }) {
+            say("node \(node + 1) is down or behind, and is waited for: decree status says why")
+        }
         try wait("node \(node + 1) to be current", seconds: subcommand == nil ? 300 : 3600) { driver.isCaughtUp(node) }
     }
 

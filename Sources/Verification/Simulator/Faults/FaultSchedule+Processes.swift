@@ -31,7 +31,7 @@ enum FatalMessage: String, CaseIterable {
         case .snapshotChunk: self = .snapshotChunk
         case .snapshotWanted: self = .snapshotWanted
         case .propose, .outcome, .refused, .query, .answer, .queryRefused, .answerTooLarge, .tableHash, .rowsHashWanted, .rowsHash,
-            .snapshotUnavailable, .snapshotInProgress, .noReplica, .leads, .waiting, .level, .changesWanted, .changes:
+            .snapshotUnavailable, .snapshotInProgress, .noReplica, .replicaIsOpening, .leads, .waiting, .level, .changesWanted, .changes:
             return nil
         }
     }
