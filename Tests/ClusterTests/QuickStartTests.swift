@@ -12,7 +12,9 @@ extension ClusterTests {
             try cluster.startServing()
             let line = /has started in \d+ ms: process \d+ ms, opening \d+ ms, migration 0 ms, checks \d+ ms, replay \d+ ms, election [1-9]/
             cluster.expect(Deadline(30).wait { cluster.logText(of: node).contains(line) }, cluster.lastLines(node))
-            cluster.expect(try cluster.succeed("status", "--all").contains(line), "decree status --all lacks the phases")
+            cluster.expect(
+                try cluster.succeed("status", "--all", "--endpoint", "\(node.client)").contains(line),
+                "decree status --all lacks the phases")
             let metrics = HTTPClient.get("/metrics", from: node.http)?.body ?? ""
             cluster.expect(metrics.contains(#"decree_start_phase_seconds{phase="catching up"} "#), "the metrics lack the phases")
         }

@@ -49,6 +49,11 @@ package final class ShardAccess {
             if receiver != node { network.send(message, to: receiver, shard: shard) }
         }
         shardClients.learnLeaderFromStatus(nil)
+        forwardRemoteKeyChanges()
+    }
+
+    /// An attached server takes this callback over.
+    private func forwardRemoteKeyChanges() {
         shardClients.onKeysChanged = { [unowned self] in onKeysChanged(expectsReplica ? $0?.withoutKeyspaceEvents : $0) }
     }
 
@@ -82,6 +87,7 @@ package final class ShardAccess {
         serverSendHook.sendThroughServer = nil
         shardClients.learnLeaderFromStatus(nil)
         expectsReplica = isReturning
+        forwardRemoteKeyChanges()
         server.close()
         forwardsLocalReadsToLeader = true
         restartKeyChangeReports()
