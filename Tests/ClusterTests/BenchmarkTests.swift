@@ -42,6 +42,7 @@ extension ClusterTests {
         try await withCluster { cluster in
             try cluster.startServing()
             cluster.insist("SET", "a:mine", "1")
+            let keyCount = cluster.insist("DBSIZE")
             // The commands only leave requests. This test carries them out, since it owns the processes.
             let isOver = Atomic(false)
             let operatorThread = Worker("operator") { [requests = cluster.directory] in
@@ -68,7 +69,7 @@ extension ClusterTests {
             cluster.expect(unasked.ending == .exited(64) && unasked.output.contains("give --yes"), unasked.output)
             let (ending, output) = try Program.run(command + ["--yes"], seconds: 200)
             cluster.expect(ending == .exited(0) && output.contains("Decree: 0 of "), output)
-            cluster.expect(cluster.insist("DBSIZE") == .integer(1), "keys are left: \(cluster.insist("SCAN", "0"))")
+            cluster.expect(cluster.insist("DBSIZE") == keyCount, "keys are left: \(cluster.insist("SCAN", "0"))")
         }
     }
 

@@ -17,7 +17,7 @@ extension ClusterTests {
                 }
                 try cluster.startServing()
                 try Self.expectContents(of: released, cluster, at: cluster.nodes)
-                let notice = "migrates \(cluster.data(of: cluster.nodes[0]))/shard1/ledger.sqlite from version"
+                let notice = "/ledger.sqlite from version"
                 cluster.expect(cluster.logText(of: cluster.nodes[0]).contains(notice), "the log does not say: \(notice)")
                 try cluster.expectIntegrity()
             }

@@ -21,6 +21,7 @@ final class StatusSource: NodeStatusProvider {
         let remoteLeader: NodeID?
         let queueLengths: ShardQueueLengths
         let isReopening: Bool
+        let isUnopened: Bool
     }
 
     private struct LoopState {
@@ -34,7 +35,7 @@ final class StatusSource: NodeStatusProvider {
                 ShardState(
                     id: own.groups.all[$0].id, report: own.server($0)?.report, remoteLeader: own.access($0)?.leader,
                     queueLengths: own.queueLengths($0),
-                    isReopening: own.table.reopeningOrdinals.contains($0))
+                    isReopening: own.table.reopeningOrdinals.contains($0), isUnopened: own.table.unopenedOrdinals.contains($0))
             }
             peers = own.transport?.status() ?? []
             transport = own.transport?.counters
@@ -147,11 +148,13 @@ final class StatusSource: NodeStatusProvider {
             document.shards[index].stoppedByDamage = context.storage.closedReplicas.stopReason(of: ordinal)
             guard document.shards[index].stoppedByDamage == nil else { continue }
             document.shards[index].isCheckingTable = true
-            let closed = context.storage.closedReplicas
             document.shards[index].checkProgress =
-                closed.isUnopened(ordinal) ? StatusDocument.Start.unopenedText : closed.progress(of: ordinal)
+                states[shard.id]?.isUnopened == true
+                ? StatusDocument.Start.unopenedText : context.storage.closedReplicas.progress(of: ordinal)
         }
         document.start = context.start.status
+        // A replica whose files are open counts until its event loop has it, so that the count agrees with the shards above.
+        document.start?.unopenedCount = states.values.count(where: \.isUnopened)
         document.tableFailures = context.storage.rebuildCount
         document.backupAgeSeconds = context.sharedInfo.backupAge.map { Int64($0.milliseconds / 1000) }
         document.certificate = context.encryption.map { StatusDocument.Certificate($0.expiry) }

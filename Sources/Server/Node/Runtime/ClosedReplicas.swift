@@ -44,10 +44,7 @@ final class ClosedReplicas: Sendable {
         replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: nil, isUnopened: true) }
     }
 
-    /// Whether the start has deferred the replica, and nothing has been found wrong with it yet.
-    func isUnopened(_ ordinal: Int) -> Bool {
-        replicasByOrdinal.withLock { $0[ordinal].map { $0.isUnopened && $0.progress == nil } ?? false }
-    }
+    func isUnopened(_ ordinal: Int) -> Bool { replicasByOrdinal.withLock { $0[ordinal]?.isUnopened == true } }
 
     func recordStop(of ordinal: Int, because reason: String) {
         replicasByOrdinal.withLock { $0[ordinal] = ClosedReplica(path: nil, stopReason: reason) }
