@@ -15,7 +15,7 @@ package final class GroupTable {
     var shardAccesses: [ShardAccess?] = []
     /// The groups whose replicas are closed for a table check or rebuild. Some may already be in this state at startup.
     var reopeningOrdinals: Set<Int> = []
-    /// Those of `reopeningOrdinals` that the start has deferred, until their first turn.
+    /// Those of `reopeningOrdinals` that the start has deferred, until the first attempt to open them.
     var unopenedOrdinals: Set<Int> = []
     var onMessageForClosedReplica: (_ ordinal: Int) -> Void = { _ in }
     /// The peers with TCP connections. The transport reports only changes, so this is kept for replicas that are added later.

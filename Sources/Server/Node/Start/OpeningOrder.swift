@@ -13,7 +13,7 @@ package struct OpeningOrder: Sendable {
 
     package mutating func add(_ ordinal: Int) { waiting.insert(ordinal) }
 
-    /// Among equally urgent demands the latest comes first. Whoever still waits repeats the demand.
+    /// Among equally urgent demands the latest comes first. A client or peer that still waits repeats it.
     package mutating func record(_ demand: Demand, for ordinal: Int) {
         demandCount += 1
         demands[ordinal] = (max(demand.rawValue, demands[ordinal]?.urgency ?? 0), demandCount)

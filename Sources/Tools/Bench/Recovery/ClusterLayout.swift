@@ -33,7 +33,7 @@ struct ClusterLayout {
             return keyPrefix(in: shard).map { LoadedShard(name: name(index, shard), keyPrefix: $0, nodes: withKeys.compactMap(position)) }
         }
         guard let watched = all.max(by: { $0.nodes.count < $1.nodes.count }) else {
-            throw .usage("no shard's range has room for a key of the benchmark")
+            throw .usage("no shard's range can hold a key of the benchmark")
         }
         let others = all.filter { $0.name != watched.name }
         return [watched] + stride(from: 0, to: others.count, by: others.count / Self.loadedShardsMax + 1).map { others[$0] }
